@@ -455,3 +455,11 @@ func (s *sectionReader) readEvent(d *decoder) error {
 	}
 	return nil
 }
+
+// WaitsForRetry reports whether a queued event has failed since it arrived or was replayed. That includes failures that used up
+// no retry, and so left NextAtMs as it was.
+func (e *Event) WaitsForRetry(d *Directory) bool {
+	n := len(e.Kept)
+	wasExcused := n > 0 && e.Kept[n-1].Replay == e.Replay && e.Kept[n-1].StartedAtMs >= d.WallMs(e.NextAtMs)
+	return e.ScheduleAttempts > 0 || wasExcused
+}

@@ -23,6 +23,11 @@ func SignGeneric(secret string, body []byte, at time.Time) string {
 	return genericScheme.sign(secret, body, at)
 }
 
+// SignStandard returns one signature for the header webhook-signature of Standard Webhooks. The key is the decoded secret.
+func SignStandard(key []byte, id string, at time.Time, body []byte) string {
+	return standardHMAC.signature(key, signedValues{id: id, timestamp: standardHMAC.atFormat.format(at), body: body})
+}
+
 // sign returns the value of the scheme's header, with a single signature. It uses the bytes of the secret as the HMAC key,
 // without decoding them.
 func (c *scheme) sign(secret string, body []byte, at time.Time) string {

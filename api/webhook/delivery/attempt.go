@@ -32,6 +32,9 @@ type outcome struct {
 // failing reports whether the attempt counts as a failure of the destination.
 func (out outcome) failing() bool { return out.err == nil && out.sent && out.response.failing() }
 
+// keepsTurn reports whether the later events of the order key must go on waiting for this event.
+func (out outcome) keepsTurn() bool { return out.report.Excused && !endsTurn(out.report.Attempt) }
+
 // errObsolete says that the node has stepped down, or that the event or its destination has changed since the destination's
 // delivery loop read them.
 var errObsolete = errors.New("the attempt is obsolete")

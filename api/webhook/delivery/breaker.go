@@ -12,8 +12,7 @@ const (
 	breakerFailures = 5
 	// The pauses double from breakerCooldown/firstPausePart, which is 250 ms, up to breakerCooldown.
 	breakerCooldown, firstPausePart = 30 * time.Second, 120
-	// recentlyMs is how long the breaker remembers that an attempt succeeded after a pause. During that time, it treats
-	// failures more leniently. For example, the pauses do not double if a probe has succeeded that recently.
+	// recentlyMs is how long a successful retry counts as a sign of a rate limit.
 	recentlyMs = 20_000
 	// lockedPause is how long a destination pauses when the node lacks the data key that decrypts the tenant's payloads.
 	lockedPause = 10 * time.Second
@@ -22,24 +21,22 @@ const (
 // breaker is a destination's circuit breaker. It holds what the leader has learned from the attempts to that destination.
 // The destination's loop owns the breaker.
 //
-// When a destination keeps failing, its deliveries pause. Each pause is followed by a round of probes, which are attempts
-// that test whether the destination works again. While the field `pause` is not 0, probes are the only attempts that start.
+// When a destination keeps failing, its retries pause. Each pause is followed by up to two probes, which are retries that
+// test whether the destination works again. While the field `pause` is not 0, only probes and new events are sent.
 type breaker struct {
 	failures  int           // the number of consecutive failures
 	pause     time.Duration // the length of the current pause; 0 while the destination works
-	openUntil time.Time     // when the next round of probes may begin
-	round     *round        // the latest round of probes; never nil while pause is not 0
+	openUntil time.Time     // when the next first probe may start
+	// probeFailedAt is when the first probe after a pause failed. It is zero unless the second probe is still to come.
+	probeFailedAt time.Time
 	// pausedUntilMs is the end of a pause that a Retry-After header or a missing data key has caused, on the cluster clock.
-	// Not even probes start during such a pause.
+	// No attempt starts during such a pause.
 	pausedUntilMs int64
 
-	// upAtMs is the StartedAtMs of the latest attempt that found the destination working.
+	// upAtMs is when an attempt last found the destination working.
 	upAtMs int64
-	// probeUpAtMs is like upAtMs, but only probes count.
-	probeUpAtMs int64
-	// oldestUpAtMs is like upAtMs, but the only attempt that counts is the first one after a pause for the oldest event in
-	// the queue.
-	oldestUpAtMs int64
+	// recoveredAtMs is like upAtMs, but only attempts for events that had failed before count.
+	recoveredAtMs int64
 
 	failingSinceMs int64
 	lastFailure    fsm.Attempt
@@ -53,9 +50,8 @@ type breaker struct {
 func (b *breaker) tripped() bool { return b.failures >= breakerFailures }
 
 // limited reports whether the destination probably enforces a rate limit at the time atMs. A destination with a rate limit
-// accepts an event that it has refused, once the sender has paused. So limited is true if the oldest event got through after
-// a pause, less than recentlyMs before atMs.
-func (b *breaker) limited(atMs int64) bool { return atMs < b.oldestUpAtMs+recentlyMs }
+// accepts an event that it has refused, once the sender has paused.
+func (b *breaker) limited(atMs int64) bool { return atMs < b.recoveredAtMs+recentlyMs }
 
 // note updates the breaker with the outcome of an attempt.
 func (b *breaker) note(a attemptStart, out outcome, nowMs int64, cooldown time.Duration) {
@@ -79,31 +75,33 @@ func (b *breaker) note(a attemptStart, out outcome, nowMs int64, cooldown time.D
 	}
 	if out.failing() {
 		b.failures++
-		keptTurn := out.report.Excused && a.round == nil
-		if b.pause == 0 && (b.tripped() || keptTurn) {
+		if a.probe == firstProbe && out.response.connected {
+			b.probeFailedAt = time.Now()
+		}
+		// An excused event stays due, so without a pause it would be retried at once.
+		wouldSpin := out.report.Excused && a.breaker.pause == 0
+		if b.pause == 0 && (b.tripped() || wouldSpin) {
 			b.pause = cooldown / firstPausePart
-			b.round = new(round)
+			b.probeFailedAt = time.Time{}
 			b.openUntil = time.Now().Add(b.pause)
 		}
 	} else if out.sent {
-		b.noteUp(a, last.StartedAtMs)
+		b.noteUp(a, out)
 	}
 }
 
-// noteUp records that an attempt found the destination working. Only a probe ends the pauses, because an attempt that
-// started before the pause does not show that the destination works now.
-func (b *breaker) noteUp(a attemptStart, atMs int64) {
-	b.failures = 0
-	b.upAtMs = max(b.upAtMs, atMs)
-	if a.round != nil {
+// noteUp records that an attempt found the destination working. An attempt that started before the pauses does not end them,
+// because it does not show that the destination works now.
+func (b *breaker) noteUp(a attemptStart, out outcome) {
+	atMs := out.report.Attempt.StartedAtMs
+	if a.probe == firstProbe || out.event.Attempts > 0 {
+		b.recoveredAtMs = max(b.recoveredAtMs, atMs)
+	}
+	if a.breaker.pause > 0 {
 		b.pause = 0
 		b.openUntil = time.Time{}
-		b.probeUpAtMs = atMs
+		atMs += out.report.Attempt.LatencyMs // probes that failed beside this attempt did not fail in an outage
 	}
-	// Normally the oldest event has failed before the pause, so its success shows that the pause helped. The exception is an
-	// event that must be delivered in order (it has an order key) and has had no earlier attempt. That event is the oldest
-	// only because it is next in line, so its success shows nothing about the pause.
-	if a.oldest && (orderKey(a.event) == 0 || a.event.Attempts > 0) {
-		b.oldestUpAtMs = atMs
-	}
+	b.failures = 0
+	b.upAtMs = max(b.upAtMs, atMs)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +22,8 @@ const (
 	// A report is the command that records an attempt's outcome in the Raft log. If the node fails, all these attempts are
 	// repeated.
 	maxUnreported = 256
+	// maxReplayed limits destination.replayed. Further events wait like the others.
+	maxReplayed = 100_000
 	// askAgain is how long a destination waits before it tries again, if the pool had no slot for its attempt or its queue
 	// could not be read.
 	askAgain = 250 * time.Millisecond
@@ -48,16 +51,11 @@ type destination struct {
 	shown   shownState // the loop's state as last published
 
 	// The loop owns the remaining fields, and uses them without a lock.
-	source  *fsm.Source
-	queue   queue
-	breaker breaker
-	// After the breaker has paused the destination, a round of up to two attempts tests whether the destination works again.
-	// These attempts are called probes (see the type round). otherType is the type of the event that was last sent as the
-	// second probe of a round. The second probe of the next round prefers an event of another type.
-	otherType string
-	// detour holds events that are sent ahead of the oldest events after a probe has succeeded. They are sent in reverse
-	// order, beginning with the last element.
-	detour   []*fsm.Event
+	source   *fsm.Source
+	queue    queue
+	breaker  breaker
+	replayed []fsm.EventID // the events that a person has replayed during a pause; they go first
+	probes   int           // the number of probes that are running or whose report is not committed yet
 	limiter  *rate.Limiter // nil if the destination has no rate limit
 	inFlight int           // the number of running attempts
 	open     int           // the number of attempts that are running or whose report is not committed yet
@@ -67,10 +65,10 @@ type destination struct {
 }
 
 func newDestination(t *term, id fsm.SourceID) *destination {
-	d := &destination{
-		term:  t,
-		id:    id,
-		queue: queue{taken: make(map[uint64]takenEvent), keys: make(map[uint64]fsm.DuePosition)},
+	d := &destination{term: t, id: id}
+	d.queue = queue{
+		taken: make(map[uint64]takenEvent), keys: make(map[uint64]fsm.DuePosition),
+		holds: d.waitsInPause, heldFrom: nowhere, heldKeys: make(map[uint64]bool),
 	}
 	d.timer = time.AfterFunc(maxWait, func() { d.post(nil) })
 	return d
@@ -196,8 +194,8 @@ func (d *destination) startDue() time.Duration {
 			secondsToToken := (1 - d.limiter.TokensAt(now)) / float64(d.limiter.Limit())
 			return time.Millisecond + time.Duration(secondsToToken*float64(time.Second))
 		}
-		c, wait := d.next(nowMs, now)
-		if c.event == nil {
+		e, p, wait := d.next(nowMs, now)
+		if e == nil {
 			return wait
 		}
 		// If the directory has changed meanwhile, start over. The event may have arrived after a change of its destination,
@@ -210,7 +208,7 @@ func (d *destination) startDue() time.Duration {
 		if held == nil {
 			return askAgain
 		}
-		d.start(c, directory.Tenant(c.event.Tenant), held, nowMs, now)
+		d.start(e, p, directory.Tenant(e.Tenant), held, now)
 	}
 	return 0
 }
@@ -221,7 +219,6 @@ func (d *destination) startDue() time.Duration {
 // waitOutPause itself proposes the warning when it is due.
 func (d *destination) waitOutPause(nowMs int64) time.Duration {
 	b := &d.breaker
-	d.queue.putBackWaiting()
 	if b.warnAtMs != 0 && b.warnAtMs <= nowMs {
 		b.warnAtMs = never
 		d.term.warnOfOutage(d.source, b.lastFailed)
@@ -241,43 +238,55 @@ func until(atMs, nowMs int64) time.Duration {
 // dateMs converts a time on the cluster clock to wall-clock time, because the times in an attempt are wall-clock times.
 func (d *destination) dateMs(ms int64) int64 { return d.term.outbox.Directory().WallMs(ms) }
 
-// choice is the event for the next attempt.
-type choice struct {
-	event   *fsm.Event
-	inOrder bool   // the event is queue.ready[0]
-	round   *round // nil unless the attempt is a probe
-}
-
-// next returns the event for the next attempt, or else how long to wait.
-func (d *destination) next(nowMs int64, now time.Time) (choice, time.Duration) {
-	if d.breaker.pause > 0 {
-		return d.nextProbe(nowMs, now)
-	}
-	for len(d.detour) > 0 {
-		e := d.detour[len(d.detour)-1]
-		d.detour = d.detour[:len(d.detour)-1]
-		if d.queue.free(e) {
-			return choice{event: e}, 0
-		}
-	}
-	return d.nextInOrder(nowMs, readAhead)
-}
-
-// nextInOrder returns the oldest event that may start, or else how long to wait. If no event is ready, it first refills
-// queue.ready. The parameter `ahead` limits how many events it reads for that.
-func (d *destination) nextInOrder(nowMs int64, ahead int) (choice, time.Duration) {
+// next returns the event for the next attempt, or else how long to wait. Replayed events go first, and then probes.
+func (d *destination) next(nowMs int64, now time.Time) (*fsm.Event, probe, time.Duration) {
 	q := &d.queue
-	if len(q.ready) == 0 && q.mayHaveMore(nowMs) {
-		ok := d.read(func(log fsm.DueLog) { q.read(log, nowMs, ahead) })
-		if !ok {
-			q.readAtMs = 0
-			return choice{}, askAgain
+	for ; len(d.replayed) > 0; d.replayed = d.replayed[1:] {
+		e, _ := d.term.outbox.EventToDeliver(d.source.Tenant, d.replayed[0]) // a node whose store fails halts
+		if e != nil && e.Status == fsm.EventQueued && e.NextAtMs <= nowMs && q.isHeld(e) {
+			light := *e
+			light.Payload = nil // the attempt reads the payload once it has reserved memory
+			return &light, noProbe, 0
 		}
 	}
-	if len(q.ready) == 0 {
-		return choice{}, until(q.readAtMs, nowMs)
+
+	d.refill(nowMs)
+	var untilProbe time.Duration
+	if d.breaker.pause > 0 && d.probes == 0 {
+		if e, p := d.nextProbe(nowMs, now); e != nil {
+			return e, p, 0
+		}
+		untilProbe = max(d.breaker.openUntil.Sub(now), 0)
 	}
-	return choice{event: q.ready[0], inOrder: true}, 0
+	if len(q.ready) > 0 {
+		return q.ready[0], noProbe, 0
+	}
+	wait := cmp.Or(until(q.readAtMs, nowMs), untilProbe)
+	return nil, noProbe, min(wait, cmp.Or(untilProbe, wait))
+}
+
+// refill reads events into queue.ready if that is empty.
+func (d *destination) refill(nowMs int64) {
+	q := &d.queue
+	paused := d.breaker.pause > 0
+	if paused {
+		q.ready = slices.DeleteFunc(q.ready, q.holdIfNeeded)
+	}
+	withHeld := !paused && q.heldFrom != nowhere
+	if len(q.ready) == 0 && (withHeld || q.mayHaveMore(nowMs)) {
+		holdsTooMany := paused && len(q.heldKeys) >= maxHeldKeys
+		if holdsTooMany || !d.read(func(log fsm.DueLog) { q.read(log, nowMs, withHeld) }) {
+			q.readAtMs = nowMs + askAgain.Milliseconds()
+		}
+	}
+}
+
+// waitsInPause reports whether a due event must wait because retries pause.
+func (d *destination) waitsInPause(e *fsm.Event) bool {
+	directory := d.term.outbox.Directory()
+	// Below Level7, a failure during a pause either leaves no trace in the event, or would cost an ordered event a retry.
+	cannotTell := !directory.HasLevel(fsm.Level7) && (orderKey(e) != 0 || !d.queue.heldTo.Before(e.DuePosition()))
+	return d.breaker.pause > 0 && (e.WaitsForRetry(directory) || cannotTell)
 }
 
 // read calls f with a view of the destination's queue, and reports whether the read worked. It drops the error, because a
@@ -288,30 +297,30 @@ func (d *destination) read(f func(fsm.DueLog)) (ok bool) {
 
 // attemptStart records the loop's state at the start of an attempt.
 type attemptStart struct {
-	choice
+	probe   probe
 	breaker breaker
-	oldest  bool // the event was the first probe of the latest round, and is still first in the queue
 }
 
 // start starts an attempt for the event that the method `next` has chosen.
-func (d *destination) start(c choice, tenant *fsm.Tenant, held *slot, nowMs int64, now time.Time) {
-	if c.round != nil {
-		d.startProbe(c, nowMs, now)
-	}
-	a := attemptStart{choice: c, breaker: d.breaker}
-	if c.inOrder {
+func (d *destination) start(e *fsm.Event, p probe, tenant *fsm.Tenant, held *slot, now time.Time) {
+	switch {
+	case p != noProbe:
+		d.startProbe(p, now)
+		d.queue.take(e)
+	case len(d.replayed) > 0:
+		d.replayed = d.replayed[1:]
+		d.queue.take(e)
+	default:
 		d.queue.ready = d.queue.ready[1:]
-		a.oldest = d.breaker.round.beganWith(c.event)
-	} else {
-		d.queue.take(c.event)
 	}
+	a := attemptStart{probe: p, breaker: d.breaker}
 	if d.limiter != nil {
 		d.limiter.AllowN(now, 1)
 	}
 	d.inFlight++
 	d.open++
 	d.publish()
-	del := delivery{event: c.event, source: d.source, tenant: tenant}
+	del := delivery{event: e, source: d.source, tenant: tenant}
 	d.term.running.Go(func() {
 		growStack()
 		out := d.term.attempt(d.term.ctx, del, held)
@@ -343,7 +352,7 @@ func (d *destination) finish(a attemptStart, out outcome, held *slot) {
 		d.settle(a, out)
 		return
 	}
-	if !out.report.Excused {
+	if !out.keepsTurn() {
 		d.queue.end(out.event)
 	}
 	if out.report.Result == fsm.DeliveryDisable {
@@ -360,16 +369,15 @@ func (d *destination) finish(a attemptStart, out outcome, held *slot) {
 // once if there is no report.
 func (d *destination) settle(a attemptStart, out outcome) {
 	d.open--
-	if r := a.round; r != nil {
-		r.open--
-		r.secondAt = time.Time{}
-		if out.failing() && out.response.connected {
-			r.failedAt = time.Now()
-		}
+	if a.probe != noProbe {
+		d.probes--
 	}
-	if out.err != nil || out.report.Excused {
+	switch {
+	case out.err != nil:
 		d.queue.putBack(out.event)
-	} else {
+	case out.report.Excused:
+		d.queue.hold(out.event, out.keepsTurn())
+	default:
 		d.queue.forget(out.event)
 	}
 	if out.report.Result == fsm.DeliveryDisable {
@@ -388,9 +396,6 @@ func (d *destination) learn(a attemptStart, out outcome) {
 	w := d.term.worker
 	wasTripped := d.breaker.tripped()
 	d.breaker.note(a, out, d.term.outbox.ClusterNowMs(), w.cooldown)
-	if out.failing() && !a.inOrder {
-		d.detour = nil
-	}
 
 	about := func(more ...any) []any {
 		s := out.source

@@ -13,7 +13,6 @@
 //   - A destination has a loop that decides which of its attempts start.
 //   - A queue is a destination's cursor over its due events. It keeps first attempts in order; see "Order" below.
 //   - A breaker is a destination's circuit breaker, which tracks the destination's failures and pauses.
-//   - A round consists of the two probes (trial attempts) that follow a pause.
 //   - The pool holds the slots (permits for concurrent attempts) and the payload memory of all destinations.
 //   - A delivery is an event together with its source and tenant. The HTTP request is made from it.
 //   - An outcome is the result of one attempt, together with the command that writes this result to the Raft log.
@@ -36,7 +35,7 @@
 //
 // # Pauses
 //
-// A destination either sends its due events in order, or pauses and sends only probes. A probe is an attempt after a pause, which shows
+// A destination that keeps failing pauses its retries, but goes on with new events. A probe is a retry after a pause, which shows
 // whether the destination works again. docs/WEBHOOKS.md explains this model to users. simulation_test.go checks the model's two
-// promises: an event that always fails (a poison message) delays later events only briefly, and an outage does not reorder events.
+// promises: good events do not wait for events that always fail (poison messages), and an outage does not reorder events.
 package delivery

@@ -18,33 +18,38 @@ const crashPatience = 5 * time.Minute
 // against the event. The event then keeps its position in the queue, and uses up no retry of its schedule.
 func (d *destination) excuses(a attemptStart, out outcome) bool {
 	e := out.event
-	directory := d.term.outbox.Directory()
 	ordered := orderKey(e) != 0
-	cannotKeepTurn := ordered && !directory.HasLevel(fsm.Level7)
-	if !out.failing() || cannotKeepTurn {
+	// Below Level7, an excused attempt is not recorded, so nobody would be warned of an outage that has only such attempts.
+	isRecorded := d.term.outbox.Directory().HasLevel(fsm.Level7)
+	if !out.failing() || ordered && !isRecorded {
 		return false
 	}
 
 	atMs := out.report.Attempt.StartedAtMs
-	isProbe := a.round != nil
+	dueMs := d.dateMs(e.NextAtMs)
+	// An ordered event's patience starts when the event became due or when the outage began, whichever is later.
+	turnLastedMs := max(atMs-max(dueMs, cmp.Or(a.breaker.failingSinceMs, atMs)), 0)
+	scheduleBeganMs := dueMs
+	if e.ScheduleAttempts > 0 {
+		scheduleBeganMs = e.ReceivedAtMs
+	}
+	turnedAway := !out.response.connected || out.response.status == http.StatusTooManyRequests
+
 	switch {
 	case out.response.refused() && a.breaker.limited(atMs): // the destination's rate limit refused the request
 		return true
 	case ordered && out.response.connected && a.breaker.blames(e):
 		return false
-	case isProbe && !a.oldest: // during pauses, only the oldest event can use up a retry
+	case ordered && !endsTurn(out.report.Attempt) && turnLastedMs < patience(out).Milliseconds():
 		return true
-	case !ordered:
-		// Only a probe (an attempt after a pause) can be excused here. It is not excused if it is the event's first attempt,
-		// or if the pause had the maximum length. So the oldest event still uses up its retries in a long outage, and
-		// becomes a dead letter.
-		return isProbe && e.ScheduleAttempts > 0 && a.breaker.pause < d.term.worker.cooldown
+	case turnedAway && isRecorded && atMs-scheduleBeganMs < scheduleLength(out.source).Milliseconds():
+		return true
+	case a.probe == firstProbe:
+		// The oldest event uses up its first attempt, and one retry after each pause of the maximum length. So a long outage
+		// still ends in dead letters.
+		return e.ScheduleAttempts > 0 && a.breaker.pause < d.term.worker.cooldown
 	}
-
-	// An event with an order key keeps its turn for a limited time. That time starts when the event became due or when the
-	// outage began, whichever is later.
-	sinceMs := max(directory.WallMs(e.NextAtMs), cmp.Or(a.breaker.failingSinceMs, atMs))
-	return max(atMs-sinceMs, 0) < patience(out).Milliseconds()
+	return a.breaker.pause > 0
 }
 
 // blames reports whether the destination has worked at some time after a failed attempt of the event e. If so, another
@@ -54,7 +59,7 @@ func (b *breaker) blames(e *fsm.Event) bool {
 		return false
 	}
 	last := e.Kept[len(e.Kept)-1]
-	if last.StartedAtMs < b.oldestUpAtMs {
+	if last.StartedAtMs < b.recoveredAtMs {
 		return false // that failure was part of an outage, which has ended
 	}
 	upAfterLast := b.upAtMs >= last.StartedAtMs+last.LatencyMs
@@ -67,11 +72,14 @@ func (b *breaker) blames(e *fsm.Event) bool {
 // patience returns how long an event with an order key keeps its turn during an outage. That depends on the kind of failure,
 // which the parameter out describes.
 func patience(out outcome) time.Duration {
-	switch status := out.response.status; {
-	case out.response.refused():
+	if out.response.refused() {
 		return scheduleLength(out.source)
-	case status == 0 || status >= http.StatusBadGateway:
-		return min(scheduleLength(out.source), crashPatience)
 	}
-	return 0
+	return min(scheduleLength(out.source), crashPatience)
+}
+
+// endsTurn reports whether a failed attempt got a status that a handler itself sends when it fails on an event. The later
+// events of the order key then go on, even if the attempt is excused.
+func endsTurn(a fsm.Attempt) bool {
+	return a.StatusCode == http.StatusInternalServerError || a.StatusCode == http.StatusNotImplemented
 }

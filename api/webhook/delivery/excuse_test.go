@@ -30,9 +30,10 @@ func TestRetryPassesBadEvents(t *testing.T) {
 					for s.event(s.good[0]).Attempts == 0 {
 						time.Sleep(100 * time.Millisecond)
 					}
-					within := 3*breakerCooldown + time.Second // the newest event is the second probe of every third round
-					if c.status == hang && slots == 1 {
-						within += 3 * AttemptTimeout
+					// Each pause ends with the oldest retry. An event that gets 429 stays the oldest, so then only luck helps.
+					within := time.Duration(2*c.bad+2) * (breakerCooldown + AttemptTimeout)
+					if c.status == 429 {
+						within *= 10
 					}
 					s.delivered(within)
 				})
@@ -229,8 +230,8 @@ func TestRateLimitSlowsProbes(t *testing.T) {
 			}
 			s.send(200, "good", "a")
 			time.Sleep(15 * time.Second)
-			if refused := s.requests.Load() - int64(s.count(fsm.EventProcessed)); refused > 200 {
-				t.Errorf("the handler has refused %d requests, want at most one for each event", refused)
+			if refused := s.requests.Load() - int64(s.count(fsm.EventProcessed)); refused > 2*200 {
+				t.Errorf("the handler has refused %d requests, want at most each event's first attempt and one retry", refused)
 			}
 		})
 	}

@@ -50,13 +50,12 @@ func TestMetrics(t *testing.T) {
 	rc, url := newReceiver(t)
 	broken := serve(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }).URL
 	good := o.source("good", url, nil)
-	bad := o.source("bad", broken, func(s *fsm.Source) { s.RetryDelaysMs = []int64{0, 0, 0, 0, fsm.MaxRetryDelayMs} })
+	bad := o.source("bad", broken, func(s *fsm.Source) { s.RetryDelaysMs = []int64{0, 0, 0, 0, 0} })
 	stop := run(t, w, o)
 	o.waitStatus(o.accept(good, "evt_1"), fsm.EventProcessed)
 	o.waitAttempts(o.accept(bad, "evt_2"), breakerFailures)
 	waitFor(t, "the breaker is open", func() bool { return stateOf(w, bad).Breaker == "open" })
-	o.accept(bad, "evt_3") // due, and not started
-	o.advance(90_000_000_000)
+	o.advance(90_000_000_000) // the next retry is due, and waits for the pause
 	waitFor(t, "the lag shows", func() bool { return gathered(t, registry)["syllecta_delivery_lag_seconds"] == 90 })
 	for name, want := range map[string]float64{
 		"syllecta_delivery_attempts_total delivered": 1, "syllecta_delivery_attempts_total retry": breakerFailures,

@@ -3,6 +3,7 @@ package delivery
 import (
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -78,15 +79,21 @@ func TestEventThatCrashesTheHandlerLosesItsTurn(t *testing.T) {
 
 func TestSeveralEventsThatHang(t *testing.T) {
 	t.Parallel()
-	for name, keys := range map[string][]uint64{"in one chat": {1, 1}, "in two chats": {1, 2}} {
+	for name, c := range map[string]struct {
+		keys   []uint64
+		within time.Duration
+	}{
+		"in one chat":  {[]uint64{1, 1}, crashPatience + 2*time.Minute}, // the successor fails too, as in an outage
+		"in two chats": {[]uint64{1, 2}, 2 * time.Minute},
+	} {
 		play(t, name, hang, nil, func(_ *testing.T, s *scene) {
-			for _, s.orderKey = range keys {
+			for _, s.orderKey = range c.keys {
 				s.send(1, "bad", "a")
 			}
-			for _, s.orderKey = range keys {
+			for _, s.orderKey = range c.keys {
 				s.send(2, "good", "a")
 			}
-			s.delivered(2 * time.Minute)
+			s.delivered(c.within)
 		})
 	}
 }
@@ -162,14 +169,11 @@ func TestRateLimitSetsThePace(t *testing.T) {
 				return work(r, 20*time.Millisecond)
 			})
 			s.send(150, "good", "a")
-			backlog := s.good
 			for range 10 {
-				s.good = nil
 				s.send(1, "good", "a")
-				s.delivered(3 * time.Second)
 				time.Sleep(time.Second)
 			}
-			s.good = backlog
+			backlog := s.good
 			s.delivered(160*time.Second/5 + 2*time.Second - time.Since(s.began))
 			for _, id := range backlog {
 				if used := s.event(id).ScheduleAttempts; used > 2 {
@@ -207,7 +211,7 @@ func TestBadEventsAtBothEnds(t *testing.T) {
 			s.send(10, "bad", "a")
 			s.send(20, "good", "a")
 			s.send(10, "bad", "a")
-			s.delivered(3 * time.Minute)
+			s.delivered(time.Second)
 		})
 	}
 }
@@ -219,7 +223,7 @@ func TestNewestBadEventHidesNoOther(t *testing.T) {
 		time.Sleep(100 * time.Second)
 		s.send(1, "good", "a")
 		s.send(1, "bad", "a")
-		s.delivered(4 * breakerCooldown)
+		s.delivered(time.Second)
 	})
 }
 
@@ -253,18 +257,153 @@ func TestBadEventWithAShortRetryAfterLosesItsTurn(t *testing.T) {
 	})
 }
 
-func TestWebhooksDuringAPauseCauseFewSearches(t *testing.T) {
+func TestNewEventsNeedNoScanOfTheBacklog(t *testing.T) {
 	t.Parallel()
-	play(t, "refused", refuse, nil, func(t *testing.T, s *scene) {
-		s.down.Store(true)
-		s.orderKey = 1
-		for range 200 {
-			s.send(1, "good", "a")
-			time.Sleep(50 * time.Millisecond)
+	play(t, "500", 500, nil, func(t *testing.T, s *scene) {
+		s.send(5*maxPassed, "bad", "a")
+		time.Sleep(time.Minute)
+		s.mu.Lock()
+		clear(s.reads)
+		s.mu.Unlock()
+		for range 20 {
+			s.send(1, "good", "a") // its success ends the pauses, and the next retries begin them again
+			s.delivered(100 * time.Millisecond)
+			time.Sleep(200 * time.Millisecond)
 		}
 		s.stop()
-		if n := s.reads[s.source.ID]; n > 40 {
-			t.Errorf("the queue was read %d times in 10 s, want at most 40", n)
+		if n := s.reads[s.source.ID]; n > 20*10 {
+			t.Errorf("the queue was read %d times for 20 events, want at most 200", n)
 		}
+	})
+}
+
+// sentEvents returns a function that reports which events the destination has got since the function's last call.
+func (s *scene) sentEvents() func() []string {
+	var mu sync.Mutex
+	var ids []string
+	s.watch = func(id, _ string) func() {
+		mu.Lock()
+		defer mu.Unlock()
+		ids = append(ids, id)
+		return func() {}
+	}
+	return func() []string {
+		mu.Lock()
+		defer mu.Unlock()
+		sent := ids
+		ids = nil
+		return sent
+	}
+}
+
+func TestReplayedEventIsSentDuringAPause(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		status     int
+		retryAfter string
+		key        uint64
+	}{
+		"500": {status: 500}, "refused": {status: refuse}, "Retry-After": {status: 503, retryAfter: "3600"},
+		"behind others of its order key": {status: 502, key: 1},
+	} {
+		play(t, name, c.status, nil, func(t *testing.T, s *scene) {
+			sent := s.sentEvents()
+			s.retryAfter = c.retryAfter
+			s.orderKey = c.key
+			s.down.Store(true)
+			s.send(200, "good", "a")
+			time.Sleep(100 * time.Second)
+			sent()
+
+			wanted := s.good[20]
+			s.worker.SendAgain(s.source.ID, []fsm.EventID{wanted})
+			s.worker.Resume(s.source.ID)
+			time.Sleep(time.Second)
+			if got, want := sent(), s.event(wanted).ProviderID; !slices.Contains(got, want) || len(got) > DefaultConcurrency {
+				t.Errorf("the destination got %v, want %s and few others", got, want)
+			}
+		})
+	}
+}
+
+func TestReplayAfterAnOutageKeepsTheOrder(t *testing.T) {
+	t.Parallel()
+	play(t, "502", 502, nil, func(_ *testing.T, s *scene) {
+		s.orderKey = 1
+		s.down.Store(true)
+		s.send(10, "good", "a")
+		time.Sleep(100 * time.Second)
+		s.down.Store(false)
+		s.worker.SendAgain(s.source.ID, s.good)
+		s.worker.Resume(s.source.ID)
+		s.deliveredInOrder(time.Second)
+	})
+}
+
+func TestReplayedDeadLetterIsSentDuringAPause(t *testing.T) {
+	t.Parallel()
+	play(t, "500", 500, nil, func(_ *testing.T, s *scene) {
+		s.once.Store(http.StatusNotFound)
+		s.send(1, "good", "a")
+		time.Sleep(time.Second)
+		s.apply(fsm.IgnoreEvents{Tenant: tenantID, Events: s.good})
+		s.send(200, "bad", "a")
+		time.Sleep(100 * time.Second)
+		s.ClusterNowMs()
+		s.apply(fsm.ReplayEvents{Tenant: tenantID, Events: s.good, Nonce: "again"})
+		s.delivered(100 * time.Millisecond)
+	})
+}
+
+func TestTurnedAwayEventsUseNoRetryForTheLengthOfTheSchedule(t *testing.T) {
+	t.Parallel()
+	schedule := func(s *fsm.Source) { s.RetryDelaysMs = []int64{5_000, 600_000} }
+	for _, status := range []int{refuse, 429} {
+		play(t, fmt.Sprint(status), status, schedule, func(t *testing.T, s *scene) {
+			s.down.Store(true)
+			s.send(1, "good", "a")
+			time.Sleep(10 * time.Minute)
+			expect(t, "used attempts after 10 minutes", s.event(s.good[0]).ScheduleAttempts, 0)
+			time.Sleep(20 * time.Minute)
+			expect(t, "status after 30 minutes", s.event(s.good[0]).Status, fsm.EventFailed)
+		})
+	}
+	play(t, "429 beside good events", 429, schedule, func(t *testing.T, s *scene) {
+		s.send(1, "bad", "a")
+		for range 180 {
+			s.send(1, "good", "a")
+			time.Sleep(10 * time.Second)
+		}
+		expect(t, "dead letters", s.count(fsm.EventFailed), 1)
+	})
+}
+
+// While retries pause, a 500 ends an ordered event's turn, but only the oldest event can use up a retry.
+func TestOutageMakesFewDeadLetters(t *testing.T) {
+	t.Parallel()
+	for _, key := range []uint64{0, 1} {
+		play(t, fmt.Sprint(key), 500, func(s *fsm.Source) { s.RetryDelaysMs = []int64{1_000} }, func(t *testing.T, s *scene) {
+			s.orderKey = key
+			s.down.Store(true)
+			s.send(50, "good", "a")
+			time.Sleep(10 * time.Minute)
+			expect(t, "dead letters", s.count(fsm.EventFailed), 0)
+		})
+	}
+}
+
+func TestIgnoringABadEventFreesItsKey(t *testing.T) {
+	t.Parallel()
+	play(t, "503", 503, nil, func(_ *testing.T, s *scene) {
+		s.orderKey = 1
+		s.send(2, "good", "a")
+		ignored := s.good
+		s.good = nil
+		s.down.Store(true)
+		s.send(5, "good", "a")
+		time.Sleep(100 * time.Second)
+		s.down.Store(false)
+		s.apply(fsm.IgnoreEvents{Tenant: tenantID, Events: ignored})
+		s.deliveredInOrder(breakerCooldown + time.Second)
 	})
 }

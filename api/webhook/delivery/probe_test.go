@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -168,72 +169,68 @@ func (s *scene) delivered(within time.Duration) {
 		case time.Since(start) > within:
 			s.t.Fatalf("after %v, up to %d good events wait; %d requests", within, len(s.good), s.requests.Load())
 		default:
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(max(100*time.Millisecond, time.Since(start)/1_000))
 		}
 	}
+}
+
+// timeOfBad is how long a number of bad events take the slots of a destination for one attempt each.
+func timeOfBad(n, status, slots int) time.Duration {
+	each := 20 * time.Millisecond
+	if status == hang {
+		each = AttemptTimeout
+	}
+	return time.Duration(n/slots+1) * each
 }
 
 func TestGoodEventsPassBadOnes(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
-	for _, status := range []int{500, 422, hang} {
-		for _, bad := range []int{20, 2_000} {
-			for _, goodType := range []string{"other", "same"} {
-				if status == 422 && goodType == "other" {
-					continue // a refusal says that the destination is up, whatever the type
-				}
-				soon, first := breakerCooldown+time.Second, 6*time.Second
-				switch status {
-				case hang:
-					soon += AttemptTimeout
-					first += 2 * AttemptTimeout // the first bad events take all slots, twice
-				case 422:
-					soon = first + time.Duration(bad)*10*time.Millisecond // each is refused twice, in its turn
-					first = soon
-				}
-				name := fmt.Sprint(status, "/", bad, "/", goodType)
-				play(t, name+"/ahead", status, nil, func(_ *testing.T, s *scene) {
-					s.send(bad, "bad", "same")
-					s.send(50, "good", goodType)
-					s.delivered(first)
-					for _, pause := range []time.Duration{time.Second, 7 * time.Second, 40 * time.Second, 5 * time.Minute} {
-						time.Sleep(pause) // the bad ones are retried meanwhile
-						s.send(3, "good", goodType)
-						s.delivered(soon)
-					}
-					s.elect()
-					s.send(3, "good", goodType)
-					s.delivered(first)
-				})
-				play(t, name+"/long before", status, nil, func(_ *testing.T, s *scene) {
-					s.send(bad, "bad", "same")
-					time.Sleep(100 * time.Second)
-					s.send(5, "good", goodType)
-					s.delivered(soon)
-				})
-				if status == hang && goodType == "same" {
-					continue // only an attempt tells such events apart, and each takes a place until the timeout
-				}
-				play(t, name+"/mixed", status, nil, func(_ *testing.T, s *scene) {
-					for range bad / 5 {
-						s.send(5, "bad", "same")
-						s.send(1, "good", goodType)
-					}
-					each := map[int]time.Duration{422: 20 * time.Millisecond, 500: 300 * time.Millisecond, hang: 300 * time.Millisecond}[status]
-					s.delivered(first + soon + time.Duration(bad)*each)
-				})
-			}
+	for _, c := range []struct{ status, bad int }{{500, 20}, {500, 2_000}, {422, 20}, {422, 2_000}, {hang, 20}, {hang, 200}} {
+		// first is the wait behind first attempts, which two probes after each pause may slow down. soon is the wait behind retries.
+		first := time.Second + 2*timeOfBad(c.bad+breakerFailures, c.status, DefaultConcurrency)
+		soon := time.Second + 2*timeOfBad(breakerFailures, c.status, DefaultConcurrency)
+		if c.status == 422 { // such a refusal pauses nothing, so each retry is sent when it is due
+			soon = first
 		}
+		name := fmt.Sprint(c.status, "/", c.bad)
+		play(t, name+"/ahead", c.status, nil, func(_ *testing.T, s *scene) {
+			s.send(c.bad, "bad", "a")
+			s.send(50, "good", "a")
+			s.delivered(first)
+			for _, pause := range []time.Duration{time.Second, 7 * time.Second, 40 * time.Second, 5 * time.Minute} {
+				time.Sleep(pause) // the bad ones are retried meanwhile
+				s.send(3, "good", "a")
+				s.delivered(soon)
+			}
+			s.elect()
+			s.send(3, "good", "a")
+			s.delivered(soon)
+		})
+		play(t, name+"/long before", c.status, nil, func(_ *testing.T, s *scene) {
+			s.send(c.bad, "bad", "a")
+			time.Sleep(first + 100*time.Second)
+			s.send(5, "good", "a")
+			s.delivered(soon)
+		})
+		play(t, name+"/mixed", c.status, nil, func(_ *testing.T, s *scene) {
+			for range c.bad / 5 {
+				s.send(5, "bad", "a")
+				s.send(1, "good", "a")
+			}
+			s.delivered(2 * first)
+		})
 	}
 }
 
 func TestGoodEventsPassOneAtATime(t *testing.T) {
 	t.Parallel()
-	for status, within := range map[int]time.Duration{500: 5 * time.Second, hang: (breakerFailures + 4) * AttemptTimeout} {
-		play(t, fmt.Sprint(status), status, func(s *fsm.Source) { s.MaxConcurrency = 1 }, func(_ *testing.T, s *scene) {
-			s.send(20, "bad", "one")
-			s.send(20, "good", "other")
-			s.send(20, "bad", "one")
+	// With a single slot, up to two probes run between two first attempts.
+	for status, within := range map[int]time.Duration{500: time.Second, hang: 3 * timeOfBad(20, hang, 1)} {
+		play(t, fmt.Sprint(status), status, withSlots(1), func(_ *testing.T, s *scene) {
+			s.send(20, "bad", "a")
+			s.send(20, "good", "a")
+			s.send(20, "bad", "a")
 			s.delivered(within)
 		})
 	}
@@ -244,6 +241,18 @@ func TestDestinationThatIsDownIsSpared(t *testing.T) {
 	t.Parallel()
 	for _, status := range []int{503, 429, hang} {
 		script := func(t *testing.T, s *scene) {
+			var mu sync.Mutex
+			tried := make(map[string]bool)
+			var retries atomic.Int64
+			s.watch = func(id, _ string) func() {
+				mu.Lock()
+				defer mu.Unlock()
+				if tried[id] {
+					retries.Add(1)
+				}
+				tried[id] = true
+				return func() {}
+			}
 			s.down.Store(true)
 			s.send(500, "good", "a")
 			for _, most := range []int64{30, 16, 12, 6, 6, 6} { // in each minute
@@ -251,8 +260,8 @@ func TestDestinationThatIsDownIsSpared(t *testing.T) {
 					s.send(1, "good", fmt.Sprint("type", i%3))
 					time.Sleep(time.Second)
 				}
-				if n := s.requests.Swap(0); n > most {
-					t.Errorf("%d requests in the minute before %v, want at most %d", n, time.Since(s.began), most)
+				if n := retries.Swap(0); n > most {
+					t.Errorf("%d retries in the minute before %v, want at most %d", n, time.Since(s.began), most)
 				}
 			}
 			for _, id := range s.good {

@@ -12,6 +12,9 @@ const (
 	maxPassed = 1_024 // the most events that one read moves the cursor past
 )
 
+// maxHeldKeys limits the memory of an outage. Once that many order keys wait for a retry, new events pause, too.
+const maxHeldKeys = 20_000
+
 // never is a time that the cluster clock does not reach.
 const never = math.MaxInt64
 
@@ -22,12 +25,13 @@ var nowhere = fsm.DuePosition{AtMs: never}
 //
 // An event is "taken" once the queue has picked it for an attempt. An event may have an order key, which groups the events
 // that must stay in order. Events with the same order key get their first attempts one at a time. The event whose attempt is
-// next or running has the key's "turn".
+// next or running has the key's "turn". A failed event that is due while retries pause is "held". Held events stay on disk
+// behind the cursor, so a new event need not wait for a scan of the backlog.
 //
 // These invariants hold:
 //
-//   - Every event before the cursor is taken, or waits because its order key is in the map `keys`. Code that releases a taken
-//     event or drops a key rewinds the cursor as far as needed, so no event is skipped.
+//   - Every event before the cursor is taken or held, or waits because its order key is in the map `keys`. Code that
+//     releases a taken event or drops a key rewinds the cursor as far as needed, so no event is skipped.
 //   - The cursor never passes the state machine's clock. Later log entries queue their events at or after that time, so a new
 //     event never lands before the cursor.
 //   - Every event in `ready` is also in `taken`, and no second attempt starts for a taken event.
@@ -42,7 +46,7 @@ type queue struct {
 	// outcome is not yet committed to the log.
 	taken map[uint64]takenEvent
 	// keys has the busy order keys. A key is busy while one of its events has the turn, or while the key is listed in the
-	// field `ended`.
+	// field `ended`. A held event keeps the turn.
 	//
 	// A read skips the other events of a busy key. They stay on disk, so they take no memory. The map's value is the
 	// position from which to look for those skipped events later. It is `nowhere` if no event of the key was skipped.
@@ -50,6 +54,12 @@ type queue struct {
 	// ended lists the order keys for which an attempt has just ended. The next read must look up the next event of each of
 	// them.
 	ended []uint64
+	// holds says which due events to hold.
+	holds func(*fsm.Event) bool
+	// All held events lie between heldFrom and heldTo. heldFrom is `nowhere` if no event is held.
+	heldFrom, heldTo fsm.DuePosition
+	// heldKeys has the busy order keys whose turn belongs to a held event.
+	heldKeys map[uint64]bool
 }
 
 // takenEvent is an event as it was when the queue took it.
@@ -61,12 +71,12 @@ type takenEvent struct {
 }
 
 // orderKey returns the order key that applies to an event's next attempt, or 0 if that attempt need not keep any order. It
-// returns 0 for a retry, and for an event that was replayed since its last attempt.
+// returns 0 for an event that has lost its turn, and for an event that was replayed since its last attempt.
 func orderKey(e *fsm.Event) uint64 {
 	if e.ScheduleAttempts > 0 {
 		return 0
 	}
-	if n := len(e.Kept); n > 0 && e.Kept[n-1].Replay != e.Replay {
+	if n := len(e.Kept); n > 0 && (e.Kept[n-1].Replay != e.Replay || endsTurn(e.Kept[n-1])) {
 		return 0
 	}
 	return e.OrderKey
@@ -94,21 +104,93 @@ func (q *queue) free(e *fsm.Event) bool {
 // take marks an event as taken, and gives it the turn of its key.
 func (q *queue) take(e *fsm.Event) {
 	q.taken[e.ID.Seq] = takenEvent{e, nowhere}
-	if key := orderKey(e); key != 0 {
+	if key := orderKey(e); q.heldKeys[key] {
+		delete(q.heldKeys, key)
+	} else if key != 0 {
 		q.keys[key] = nowhere
 	}
+}
+
+// hold puts a taken event aside until retries go on.
+func (q *queue) hold(e *fsm.Event, keepsTurn bool) {
+	q.forget(e)
+	at := e.DuePosition()
+	if q.heldTo.Before(at) {
+		q.heldTo = at
+	}
+	if key := orderKey(e); key != 0 && keepsTurn {
+		at = earlier(at, q.keys[key])
+		q.keys[key] = at
+		q.heldKeys[key] = true
+	}
+	q.heldFrom = earlier(q.heldFrom, at)
+}
+
+// isHeld reports whether a due event waits only for a held event of its order key, which may be the event itself. It is also
+// true for any due event without an order key that is not taken.
+func (q *queue) isHeld(e *fsm.Event) bool {
+	_, taken := q.taken[e.ID.Seq]
+	key := orderKey(e)
+	return !taken && (key == 0 || q.heldKeys[key])
+}
+
+// readHeld moves the oldest held events to q.ready, until that has `most` events. It returns the next held event, or nil.
+func (q *queue) readHeld(log fsm.DueLog, most int) (next *fsm.Event) {
+	log.Scan(q.heldFrom, func(e *fsm.Event) bool {
+		switch {
+		case q.heldTo.Before(e.DuePosition()):
+			return false
+		case !q.isHeld(e):
+		case len(q.ready) < most:
+			q.offer(e)
+		default:
+			next = e
+		}
+		return next == nil
+	})
+	if next != nil {
+		q.heldFrom = next.DuePosition()
+		return next
+	}
+
+	q.heldFrom = nowhere
+	q.heldTo = fsm.DuePosition{}
+	for key := range q.heldKeys { // somebody has ignored or erased the held events of these keys
+		q.dropKey(key)
+	}
+	clear(q.heldKeys)
+	return nil
+}
+
+// offer takes a due event, and either holds it or adds it to q.ready.
+func (q *queue) offer(e *fsm.Event) {
+	q.take(e)
+	if !q.holdIfNeeded(e) {
+		q.ready = append(q.ready, e)
+	}
+}
+
+// holdIfNeeded holds a taken event that must wait, and reports whether it did.
+func (q *queue) holdIfNeeded(e *fsm.Event) (isHeld bool) {
+	if isHeld = q.holds(e); isHeld {
+		q.hold(e, true)
+	}
+	return isHeld
 }
 
 // mayHaveMore reports whether a read can find an event.
 func (q *queue) mayHaveMore(nowMs int64) bool { return len(q.ended) > 0 || q.readAtMs <= nowMs }
 
-// read fills q.ready. First it adds the next event of each order key in q.ended. Then it advances the cursor and takes due
-// events, until the length of q.ready reaches the parameter `most`.
-func (q *queue) read(log fsm.DueLog, nowMs int64, most int) {
+// read fills q.ready. First it adds the next event of each order key in q.ended, and the held events if withHeld is true. Then it
+// advances the cursor and takes due events, until q.ready has readAhead events.
+func (q *queue) read(log fsm.DueLog, nowMs int64, withHeld bool) {
 	for _, key := range q.ended {
 		q.readKey(log, key)
 	}
 	q.ended = nil
+	if withHeld {
+		q.readHeld(log, readAhead)
+	}
 	if q.readAtMs > nowMs {
 		return
 	}
@@ -117,7 +199,7 @@ func (q *queue) read(log fsm.DueLog, nowMs int64, most int) {
 	q.readAtMs = never
 	log.Scan(q.cursor, func(e *fsm.Event) bool {
 		at := e.DuePosition()
-		if e.NextAtMs > nowMs || len(q.ready) >= most || passed >= maxPassed {
+		if e.NextAtMs > nowMs || len(q.ready) >= readAhead || passed >= maxPassed {
 			next = earlier(next, at)
 			q.readAtMs = e.NextAtMs
 			return false
@@ -130,8 +212,7 @@ func (q *queue) read(log fsm.DueLog, nowMs int64, most int) {
 		}
 		switch old, taken := q.taken[e.ID.Seq]; {
 		case q.free(e):
-			q.take(e)
-			q.ready = append(q.ready, e)
+			q.offer(e)
 		case !taken: // the event waits for its order key
 			q.keys[e.OrderKey] = earlier(q.keys[e.OrderKey], at)
 		case !sameTurn(old.Event, e): // the event was queued again while it was taken
@@ -160,9 +241,8 @@ func (q *queue) readKey(log fsm.DueLog, key uint64) {
 		if orderKey(e) != key || !q.free(e) {
 			return true
 		}
-		q.take(e)
-		q.keys[key] = fsm.DuePosition{AtMs: at.AtMs, Seq: at.Seq + 1}
-		q.ready = append(q.ready, e)
+		q.offer(e)
+		q.keys[key] = earlier(q.keys[key], fsm.DuePosition{AtMs: at.AtMs, Seq: at.Seq + 1})
 		return false
 	})
 }
@@ -183,26 +263,11 @@ func (q *queue) forget(e *fsm.Event) {
 	delete(q.taken, e.ID.Seq)
 }
 
-// putBack releases a taken event whose position in the queue has not changed, and rewinds the cursor to it. An event keeps
-// its position if no attempt was made. It also keeps it if a failed attempt was excused, which means that the failure counts
-// against the destination and not against the event (see excuse.go).
+// putBack releases a taken event for which no attempt was made, and rewinds the cursor to it.
 func (q *queue) putBack(e *fsm.Event) {
 	q.forget(e)
 	q.rewind(e.DuePosition())
 	q.dropKey(orderKey(e))
-}
-
-// putBackWaiting releases all taken events whose attempts have not started. They can then be taken for a probe, which is an
-// attempt after a pause.
-func (q *queue) putBackWaiting() {
-	for _, e := range q.ready {
-		q.putBack(e)
-	}
-	for _, key := range q.ended {
-		q.dropKey(key)
-	}
-	q.ready = nil
-	q.ended = nil
 }
 
 // dropKey frees an order key, and rewinds the cursor to the events that have waited for it.

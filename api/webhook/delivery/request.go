@@ -6,9 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"net/http"
-	"net/url"
 	"strings"
 	"time"
 
@@ -132,21 +130,15 @@ func (d delivery) request(ctx context.Context, opened decryptedEvent, now time.T
 	if err != nil {
 		return nil, err
 	}
-	r := newRequest(ctx, to, d.headers(headers, body, contentType, opened.signing, now, agent), body)
+	// The transport may repeat this request on another connection if a reused one breaks before a response. Idempotency-Key and
+	// webhook-id tell the receiver that it is the same request.
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to.String(), bytes.NewReader(body))
+	if err != nil {
+		return nil, err
+	}
+	r.Header = d.headers(headers, body, contentType, opened.signing, now, agent)
 	opened.headers.addTo(r.Header)
 	query, _ := webhook.SplitQuery(opened.stored.Headers)
 	addQuery(r, query)
 	return r, nil
-}
-
-// newRequest returns a POST that the transport may repeat on another connection if a reused one breaks before a
-// response. Idempotency-Key and webhook-id tell the receiver that it is the same request.
-func newRequest(ctx context.Context, to *url.URL, h http.Header, body []byte) *http.Request {
-	reader := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(body)), nil }
-	first, _ := reader() // never fails
-	r := &http.Request{
-		Method: http.MethodPost, URL: to, Host: to.Host, Header: h,
-		Body: first, GetBody: reader, ContentLength: int64(len(body)),
-	}
-	return r.WithContext(ctx)
 }

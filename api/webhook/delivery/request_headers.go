@@ -46,13 +46,12 @@ const (
 func (d delivery) headers(provider http.Header, body []byte, contentType string, keys [][]byte, now time.Time, agent string) http.Header {
 	e := d.event
 	id := e.ID.String()
-	seconds := now.Unix()
 	own := http.Header{
 		"Content-Type":    {contentType},
 		"User-Agent":      {agent},
 		"Idempotency-Key": {idempotencyKey(e)},
 		idHeader:          {id},
-		timestampHeader:   {strconv.FormatInt(seconds, 10)},
+		timestampHeader:   {strconv.FormatInt(now.Unix(), 10)},
 		providerHeader:    {headerText(e.Provider)},
 		eventIDHeader:     {headerText(e.ProviderID)},
 		attemptHeader:     {strconv.FormatUint(uint64(d.number()), 10)},
@@ -64,7 +63,7 @@ func (d delivery) headers(provider http.Header, body []byte, contentType string,
 		own[replayHeader] = []string{headerText(e.Replay)}
 	}
 	if len(keys) > 0 {
-		own[signatureHeader] = []string{signatures(keys, id, seconds, body)}
+		own[signatureHeader] = []string{signatures(keys, id, now, body)}
 	}
 	all := make(http.Header, len(provider)+len(own))
 	for name, values := range forwarded(provider) {

@@ -147,7 +147,7 @@ func TestSignature(t *testing.T) {
 		t.Fatal(err)
 	}
 	const vector = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
-	if s := signature(key, "msg_p5jXN8AQM9LWM0D4loKWxJek", 1614265330, []byte(`{"test": 2432232314}`)); s != vector {
+	if s := signatures([][]byte{key}, "msg_p5jXN8AQM9LWM0D4loKWxJek", time.Unix(1614265330, 0), []byte(`{"test": 2432232314}`)); s != vector {
 		t.Errorf("signature %s, want %s", s, vector)
 	}
 	r, body := request(t, newDelivery(), webhook.Stored{Payload: json.RawMessage(`{"a":1}`)})

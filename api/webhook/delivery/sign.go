@@ -1,12 +1,12 @@
 package delivery
 
 import (
-	"crypto/hmac"
-	"crypto/sha256"
 	"encoding/base64"
 	"errors"
-	"strconv"
 	"strings"
+	"time"
+
+	"github.com/syllecta/syllecta/api/webhook"
 )
 
 // signingSecretPrefix marks a signing secret (Standard Webhooks).
@@ -26,19 +26,10 @@ func signingKey(secret []byte) ([]byte, error) {
 
 // signatures returns the value of webhook-signature (Standard Webhooks): one signature for each key, in their order. A
 // receiver accepts the delivery if it can verify any of them.
-func signatures(keys [][]byte, id string, unixSeconds int64, body []byte) string {
+func signatures(keys [][]byte, id string, at time.Time, body []byte) string {
 	all := make([]string, len(keys))
 	for i, key := range keys {
-		all[i] = signature(key, id, unixSeconds, body)
+		all[i] = webhook.SignStandard(key, id, at, body)
 	}
 	return strings.Join(all, " ")
-}
-
-// signature returns one symmetric signature.
-func signature(key []byte, id string, unixSeconds int64, body []byte) string {
-	mac := hmac.New(sha256.New, key)
-	mac.Write(strconv.AppendInt([]byte(id+"."), unixSeconds, 10))
-	mac.Write([]byte("."))
-	mac.Write(body)
-	return "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }

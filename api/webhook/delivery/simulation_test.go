@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -27,9 +28,10 @@ type world struct {
 	Latency  time.Duration // of a successful request
 	Gap      time.Duration // between two webhooks
 	Events   int
-	Limit    int // of requests in a second, beyond which the handler responds with 429; 0 for none
-	Poison   int // the number of the event on which the handler fails; 0 for none
-	Fails    int // how the handler fails on that event
+	Limit    int   // of requests in a second, beyond which the handler responds with 429; 0 for none
+	Poison   int   // the number of the event on which the handler fails; 0 for none
+	Bad      []int // the numbers of further such events
+	Fails    int   // how the handler fails on those events
 	DownAt   time.Duration
 	DownFor  time.Duration // 0 without an outage
 	DownWith int
@@ -70,6 +72,7 @@ type handler struct {
 	world
 	began   time.Time
 	limiter *rate.Limiter
+	sentAt  []time.Duration // when each webhook was accepted
 
 	mu        sync.Mutex
 	handledAt map[int]time.Duration // by the event's number
@@ -109,7 +112,7 @@ func (h *handler) status(number int) int {
 		return h.DownWith
 	case h.Limit > 0 && !h.limiter.Allow():
 		return http.StatusTooManyRequests
-	case number == h.Poison:
+	case h.isPoison(number):
 		return h.Fails
 	}
 	h.handledAt[number] = now
@@ -128,18 +131,30 @@ func simulate(t *testing.T, name string, w world) *handler {
 		for number := 1; number <= w.Events; number++ {
 			s.orderKey = uint64(w.chatOf(number))
 			s.send(1, "good", "a")
-			if number == w.Poison {
+			h.sentAt = append(h.sentAt, time.Since(h.began))
+			if w.isPoison(number) || w.isBehindBad(number) {
 				s.good = s.good[:len(s.good)-1]
 			}
 			time.Sleep(w.Gap)
 		}
 		time.Sleep(w.DownAt + w.DownFor - time.Since(h.began))
-		s.delivered(6 * time.Hour) // an unordered event may wait for its own retry
+		// An unordered event may wait for its own retry, and an ordered one for the end of a turn.
+		s.delivered(scheduleLength(s.source) + 2*time.Hour)
 		if n := s.count(fsm.EventFailed); n > 0 {
 			t.Errorf("dead letters = %d, want 0", n)
 		}
 	})
 	return h
+}
+
+func (w world) isPoison(number int) bool { return number == w.Poison || slices.Contains(w.Bad, number) }
+
+// isBehindBad reports whether an event waits for a bad event of its chat that keeps its turn. WEBHOOKS.md has the limits of that wait.
+func (w world) isBehindBad(number int) bool {
+	if w.Chats == 0 || w.Fails == http.StatusNotFound || w.Fails == http.StatusInternalServerError {
+		return false
+	}
+	return slices.ContainsFunc(w.Bad, func(bad int) bool { return bad < number && w.chatOf(bad) == w.chatOf(number) })
 }
 
 // chatOf returns the order key of an event, or 0.
@@ -181,6 +196,15 @@ func checkDelay(t *testing.T, seed uint64, with *handler) {
 		}
 		if with.Slots == 1 && with.Fails == hang {
 			expected += AttemptTimeout // the retry of the poison event takes the only slot, too
+		}
+		// If an outage has also hit the poison event's successor, the order holds until the poison event's turn ends.
+		successorFailed := with.DownFor > 0 && with.requests[with.Poison+with.Chats] > 1
+		if with.Chats > 0 && successorFailed && with.chatOf(number) == with.chatOf(with.Poison) {
+			turn := crashPatience
+			if (response{status: with.Fails, connected: true}).refused() {
+				turn = scheduleLength(new(fsm.Source))
+			}
+			expected = max(expected, with.DownAt+turn+breakerCooldown+time.Duration(with.Events)*with.Latency)
 		}
 		if delay := at - expected; delay > time.Minute {
 			t.Errorf("seed %d: the poison event delays event %d by %v in %+v", seed, number, delay, with.world)
@@ -227,6 +251,63 @@ func checkWorlds(t *testing.T, from, to uint64) {
 			t.Errorf("that is more than one in %d", oneIn)
 		}
 	}
+}
+
+// newWorldOfBadEvents has a healthy handler that fails on many events. They come in a burst, or as a stream among the good ones.
+func newWorldOfBadEvents(seed uint64) world {
+	random := rand.New(rand.NewPCG(seed, 77))
+	w := world{
+		Chats:   pick(random, 0, 0, 7, 100),
+		Slots:   pick[int64](random, 1, 4, 4),
+		Latency: pick(random, 5*time.Millisecond, 20*time.Millisecond),
+		Gap:     pick(random, 50*time.Millisecond, time.Second, 10*time.Second),
+		Events:  60 + random.IntN(100),
+		Fails:   pick(random, 404, 429, 500, 500, 502, 503, 504, hang, reset),
+	}
+	isBurst := random.IntN(2) == 0
+	burstFrom := 1 + random.IntN(10)
+	badShare := pick(random, 0.3, 0.6, 0.9)
+	for number := 1; number <= w.Events; number++ {
+		isBad := random.Float64() < badShare
+		if isBurst {
+			isBad = number >= burstFrom && number < burstFrom+40
+		}
+		if isBad {
+			w.Bad = append(w.Bad, number)
+		}
+	}
+	return w
+}
+
+// checkProgress checks how long each good event has waited among many bad ones.
+func checkProgress(t *testing.T, from, to uint64) {
+	for seed := from; seed < to; seed++ {
+		h := simulate(t, fmt.Sprint(seed), newWorldOfBadEvents(seed))
+		limit := time.Second
+		if h.Fails == hang { // each bad event takes a slot until the timeout, and so do its first two retries
+			limit += time.Duration(3*len(h.Bad)/int(h.Slots)+2) * AttemptTimeout
+		}
+		var longest time.Duration
+		for number, at := range h.handledAt {
+			if !h.isBehindBad(number) {
+				longest = max(longest, at-h.sentAt[number-1])
+			}
+		}
+		if longest > limit {
+			t.Errorf("seed %d: a good event has waited %v, want at most %v", seed, longest, limit)
+		}
+	}
+}
+
+func TestGoodEventsNeverWaitForBadOnes(t *testing.T) {
+	t.Parallel()
+	checkProgress(t, 0, 12)
+}
+
+func TestManyWorldsOfBadEvents(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	checkProgress(t, 12, 300)
 }
 
 func TestRandomWorlds(t *testing.T) {

@@ -14,15 +14,18 @@ const failedLocked = "cannot decrypt the payload"
 // leader, and when the destination is enabled or gets another URL or other headers.
 type DestinationState struct {
 	// Breaker is the state of the destination's circuit breaker. It is "closed" until five attempts in a row have failed. It
-	// is then "open" while deliveries are paused, and "half_open" after the pause, until an attempt shows whether the
+	// is then "open" while retries are paused, and "half_open" after the pause, until an attempt shows whether the
 	// destination works again.
 	Breaker string
 	// InFlight is the number of attempts in flight.
 	InFlight int
-	// PausedUntilMs is when the next attempt may start, on the cluster clock. It is 0 if the destination is not paused.
+	// PausedUntilMs is when the pause ends, on the cluster clock. It is 0 if the destination is not paused.
 	PausedUntilMs int64
-	// PausedBy is "failures", "retry_after" or "missing_key" while the destination is paused.
+	// PausedBy is "failures", "retry_after" or "missing_key" while the destination is paused. "failures" pauses only retries.
 	PausedBy string
+	// HoldsRetries says that failed events wait until an attempt has succeeded. That is so during the pauses after failures,
+	// and during the probes between those pauses.
+	HoldsRetries bool
 	// FailingSinceMs is the start time of the first failed attempt after the last successful delivery. It is 0 if no attempt
 	// has failed since that delivery. LastFailure is the last failed attempt.
 	FailingSinceMs int64
@@ -56,6 +59,7 @@ func (w *Worker) Destination(s *fsm.Source) DestinationState {
 	}
 	state.FailingSinceMs = shown.failingSinceMs
 	state.LastFailure = shown.lastFailure
+	state.HoldsRetries = shown.pause > 0
 	nowMs := d.term.outbox.ClusterNowMs()
 	if shown.tripped() {
 		state.Breaker = "half_open"
@@ -87,8 +91,20 @@ func (w *Worker) Resume(id fsm.SourceID) {
 	}
 }
 
-// shownState is a copy of the state of a destination's delivery loop, which other goroutines may read. They must not
-// dereference the pointer breaker.round, because only the loop may use what it points to.
+// SendAgain sends some of a destination's due events ahead of all others, although retries pause. The Raft log cannot ask for
+// that, because a replay does not change an event that is due already.
+func (w *Worker) SendAgain(id fsm.SourceID, events []fsm.EventID) {
+	if d := w.destination(id); d != nil {
+		d.post(func() {
+			d.replayed = append(d.replayed, events[:min(len(events), maxReplayed-len(d.replayed))]...)
+			for ; len(d.queue.ready) > 0; d.queue.ready = d.queue.ready[1:] { // a replayed event may be among them
+				d.queue.putBack(d.queue.ready[0])
+			}
+		})
+	}
+}
+
+// shownState is a copy of the state of a destination's delivery loop, which other goroutines may read.
 type shownState struct {
 	breaker
 	source   *fsm.Source

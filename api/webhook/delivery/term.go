@@ -17,13 +17,10 @@ import (
 // The lock order is term.mu, then destination.mu. No other lock of this package is taken while reportsMu is held.
 type term struct {
 	// These fields are constant, or safe for concurrent use.
-	ctx    context.Context // ends when the node steps down
-	worker *Worker
-	outbox Outbox
-	pool   *pool
-	// A destination that has paused after failures searches its queue for an event to attempt as a test (a probe). The field
-	// `searches` limits how many events all these searches together read per second.
-	searches  *rate.Limiter
+	ctx       context.Context // ends when the node steps down
+	worker    *Worker
+	outbox    Outbox
+	pool      *pool
 	lockedLog rate.Sometimes // limits the warnings about payloads that cannot be decrypted
 	running   sync.WaitGroup // counts the goroutines that the method run waits for
 
@@ -44,7 +41,6 @@ func newTerm(ctx context.Context, w *Worker, outbox Outbox) *term {
 		worker:       w,
 		outbox:       outbox,
 		pool:         newPool(),
-		searches:     rate.NewLimiter(searchedPerSecond, searchedPerSecond),
 		lockedLog:    rate.Sometimes{Interval: time.Minute},
 		destinations: make(map[fsm.SourceID]*destination),
 	}

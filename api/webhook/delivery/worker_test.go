@@ -222,18 +222,23 @@ func TestBreakerUsesUpNoSchedule(t *testing.T) {
 	rc, url := newReceiver(t)
 	rc.status.Store(http.StatusServiceUnavailable)
 	s := o.source("default", url, func(s *fsm.Source) { s.RetryDelaysMs = []int64{0, 0, 0, 0, 0, 0, 0} })
-	release := make(chan struct{})
 	w := workerOf(t, o, func(w *Worker) { w.cooldown = time.Hour })
 	run(t, w, o)
 	var ids []fsm.EventID
 	for i := range 20 {
 		ids = append(ids, o.accept(s, fmt.Sprint("evt_", i)))
 	}
-	waitFor(t, "the breaker opens", func() bool { return stateOf(w, s).Breaker == "open" && stateOf(w, s).InFlight == 0 })
+	triedAll := func() bool {
+		tried := make(map[string]bool)
+		for _, r := range rc.got() {
+			tried[r.header.Get("Webhook-Id")] = true
+		}
+		return len(tried) == len(ids)
+	}
+	waitFor(t, "each event is tried", func() bool { return triedAll() && stateOf(w, s).Breaker == "open" && stateOf(w, s).InFlight == 0 })
 	attempts := len(rc.got())
-	close(release)
-	if attempts < breakerFailures || attempts > breakerFailures+DefaultConcurrency {
-		t.Errorf("attempts until the breaker opened = %d, want %d to %d", attempts, breakerFailures, breakerFailures+DefaultConcurrency)
+	if retries := attempts - len(ids); retries > breakerFailures+DefaultConcurrency {
+		t.Errorf("retries until the breaker opened = %d, want at most %d", retries, breakerFailures+DefaultConcurrency)
 	}
 	expect(t, "open breakers", w.current.Load().breakersOpen(), 1)
 	o.advance(24 * time.Hour)
