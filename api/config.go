@@ -111,6 +111,9 @@ type Config struct {
 	// Resume ends the pause in the deliveries to a failing destination. It has an effect only while this node is the leader.
 	// It may be called by several goroutines at a time.
 	Resume func(fsm.SourceID)
+	// SendAgain sends due events of a paused destination ahead of its other events. It has an effect only while this node is the
+	// leader. It may be called by several goroutines at a time.
+	SendAgain func(fsm.SourceID, []fsm.EventID)
 
 	// PublicURL is the address that people and providers use: a scheme and a host. With nil, each request's own address is
 	// used.
@@ -153,6 +156,9 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Destination == nil {
 		c.Destination = new(delivery.Worker).Destination
+	}
+	if c.SendAgain == nil {
+		c.SendAgain = new(delivery.Worker).SendAgain
 	}
 	if c.Resume == nil {
 		c.Resume = new(delivery.Worker).Resume
@@ -243,5 +249,6 @@ func (c Config) ofGateway() gatewayapi.Config {
 		DialProvider:  c.DialProvider,
 		Destination:   c.Destination,
 		Resume:        c.Resume,
+		SendAgain:     c.SendAgain,
 	}
 }

@@ -12,6 +12,7 @@ var (
 	toLevel6 = RaiseFeatureLevel{Level: Level6, Version: "0.6.0"}
 	toLevel7 = RaiseFeatureLevel{Level: Level7, Version: "0.7.0"}
 	toLevel8 = RaiseFeatureLevel{Level: Level8, Version: "0.8.0"}
+	toLevel9 = RaiseFeatureLevel{Level: Level9, Version: "0.9.0"}
 )
 
 // atLevel5 is connected with all that level 5 stores. Its golden file is released, so it must never change.
@@ -118,6 +119,13 @@ func atLevel8(tb testing.TB) *journal {
 	return j
 }
 
+// atLevel9 is atLevel8 with all that level 9 stores. A golden file holds it.
+func atLevel9(tb testing.TB) *journal {
+	j := atLevel8(tb)
+	j.apply(0, toLevel9)
+	return j
+}
+
 func TestGrantsCountTakeovers(t *testing.T) {
 	t.Parallel()
 	j := connectedJournal(t, Plan{})
@@ -144,6 +152,7 @@ func TestGoldenSnapshotOfLevel5(t *testing.T) { wantGoldenSnapshot(t, "snapshot_
 func TestGoldenSnapshotOfLevel6(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v6", atLevel6) }
 func TestGoldenSnapshotOfLevel7(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v7", atLevel7) }
 func TestGoldenSnapshotOfLevel8(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v8", atLevel8) }
+func TestGoldenSnapshotOfLevel9(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v9", atLevel9) }
 
 func wantGoldenSnapshot(t *testing.T, name string, state func(testing.TB) *journal) {
 	t.Parallel()

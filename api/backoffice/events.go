@@ -1,12 +1,9 @@
 package backoffice
 
 import (
-	"bytes"
 	"cmp"
 	"context"
-	"encoding/json"
 	"net/url"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,8 +18,6 @@ const (
 	// listedEvents is how many events a page shows. When the browser polls for updates, twice as many are fetched, in order
 	// to count the new events.
 	listedEvents = 50
-	// maxShownPayload is how many bytes of a payload a page shows.
-	maxShownPayload = 64 << 10
 	// statusMismatch selects the events that have a duplicate with a different payload.
 	statusMismatch = "payload_mismatch"
 	// statusUnmatched selects the events that no destination took.
@@ -264,7 +259,7 @@ func (l *eventList) addSummary(v *visit, found *types.EventPage, within eventRan
 	case statusUnmatched:
 		l.Says = "No destination takes these events."
 	default:
-		l.Says = sayEvents(total.DeliveryFailed, all, within.Label)
+		l.Says = cmp.Or(sayUndelivered(&total.StatusCounts), sayEvents(total.DeliveryFailed, all, within.Label))
 	}
 	if l.ID != "" && found.Note != "" {
 		l.Says += " Note: " + found.Note + "."
@@ -644,6 +639,9 @@ func (o *openEvent) addActions(v *visit) {
 	case e.PausedBy != "":
 		o.Verb = "Retry now"
 		o.Pause = "The destination is paused, because " + sayPauseCause(e.PausedBy) + "."
+		if e.PausedBy == pausedByFailures {
+			o.Pause = "The destination's retries are paused, because " + sayPauseCause(e.PausedBy) + "."
+		}
 	case e.Status == "queued":
 		o.Verb = "Deliver now"
 	default:
@@ -682,7 +680,7 @@ func (v *visit) storyOf(e *types.Event) []step {
 
 	if text := sayOutcome(e); text != "" {
 		outcome := step{at: e.SettledAt.Time, Class: "end", ID: "outcome", Text: text}
-		if e.Status == "queued" {
+		if e.Status == "queued" && e.PausedBy != pausedByFailures {
 			outcome.at = e.NextAttemptAt.Time
 		}
 		story = append(story, outcome)
@@ -753,33 +751,6 @@ func (v *visit) clock(t types.Time) string {
 		return at.Format(time.TimeOnly)
 	}
 	return at.Format("2 Jan 15:04")
-}
-
-// jsonLine is a line of formatted JSON. Name is the field's name with its colon, or "".
-type jsonLine struct{ Indent, Name, Value string }
-
-var jsonField = regexp.MustCompile(`^( *)("(?:[^"\\]|\\.)*":)?(.*)$`)
-
-// linesOf formats a payload. cut is set if the text was truncated to maxShownPayload.
-func linesOf(payload json.RawMessage) (lines []jsonLine, cut bool) {
-	if payload == nil {
-		return nil, false
-	}
-	var out bytes.Buffer
-	if json.Indent(&out, payload, "", "  ") != nil {
-		return []jsonLine{{Value: string(payload)}}, false
-	}
-	text := out.String()
-	cut = len(text) > maxShownPayload
-	if cut {
-		text = strings.ToValidUTF8(text[:maxShownPayload], "")
-	}
-	for line := range strings.Lines(text) {
-		if m := jsonField.FindStringSubmatch(strings.TrimSuffix(line, "\n")); m != nil {
-			lines = append(lines, jsonLine{m[1], m[2], m[3]})
-		}
-	}
-	return lines, cut
 }
 
 // allOf returns the number of events, whatever their status.

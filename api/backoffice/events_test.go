@@ -1,7 +1,9 @@
 package backoffice
 
 import (
+	"bytes"
 	"encoding/json"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -63,6 +65,33 @@ func TestAskReplay(t *testing.T) {
 		title, text, verb := askReplay(&c.found, "failed", "stripe")
 		if !strings.HasPrefix(title, c.title) || !strings.Contains(text, c.text) || verb != c.verb {
 			t.Errorf("%+v: %q, %q, %q", c.found, title, text, verb)
+		}
+	}
+}
+
+func TestDeepPayloadIsIndentedOnlyUpToTheCut(t *testing.T) {
+	payload := json.RawMessage(strings.Repeat("[", 62) + strings.Repeat("1,", 500_000) + "1" + strings.Repeat("]", 62))
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	lines, cut := linesOf(payload)
+	runtime.ReadMemStats(&after)
+	if !cut || len(lines) < 62 {
+		t.Errorf("%d lines, cut: %t; want the beginning of the payload", len(lines), cut)
+	}
+	if allocated := after.TotalAlloc - before.TotalAlloc; allocated > 4<<20 {
+		t.Errorf("%d bytes were allocated, want at most 4 MiB", allocated)
+	}
+}
+
+func TestPayloadLinesKeepTheProvidersText(t *testing.T) {
+	t.Parallel()
+	for _, payload := range []string{`{"a":"\u00fc\/<","a":1.50e3,"b":{},"c":[],"d":[[null]]}`, `"text"`, `7`} {
+		var want bytes.Buffer
+		if err := json.Indent(&want, []byte(payload), "", "  "); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := indentStart([]byte(payload)); got != want.String() || err != nil {
+			t.Errorf("got %q and %v, want %q", got, err, &want)
 		}
 	}
 }

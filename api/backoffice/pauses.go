@@ -10,11 +10,14 @@ import (
 // recentDeliveries is how many events the page of a destination shows.
 const recentDeliveries = 10
 
+// pausedByFailures is the cause of a pause that holds only retries. Its end promises an attempt to at most two events.
+const pausedByFailures = "failures"
+
 // pauseCauses holds, for each cause of a pause, the end of the sentence "The destination is paused, because …".
 var pauseCauses = map[string]string{
-	"failures":    "its last attempt has failed",
-	"retry_after": "it has asked for that with Retry-After",
-	"missing_key": "the leader lacks the key that decrypts the payloads",
+	pausedByFailures: "its last attempt has failed",
+	"retry_after":    "it has asked for that with Retry-After",
+	"missing_key":    "the leader lacks the key that decrypts the payloads",
 }
 
 // sayPauseCause returns the text for the cause of a pause. It has a fallback for causes that a later release adds.
@@ -33,6 +36,8 @@ func (v *visit) sayProgress(e *types.Event) (last, next string) {
 	}
 	switch {
 	case e.NextAttemptAt.IsZero():
+	case e.PausedBy == pausedByFailures:
+		next = "waits for the destination"
 	case e.NextAttemptAt.After(v.b.cfg.Now()):
 		next = "next " + v.clock(e.NextAttemptAt)
 	default:

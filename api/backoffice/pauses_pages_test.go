@@ -82,3 +82,44 @@ func TestNewDestinationIsOfferedTheReplayAtLevel6(t *testing.T) {
 	}
 	b.Submit(strings.ReplaceAll(offer[1], "&amp;", "&"), "", 200, "1 event is queued again")
 }
+
+// failOnce gives an event a failed attempt, and a retry in five minutes.
+func failOnce(g *apitest.Gateway, e *fsm.Event) {
+	failure := fsm.Attempt{StartedAtMs: g.Node.NowMs, StatusCode: 500}
+	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: e.ID, Number: 1, Attempt: failure, Result: fsm.DeliveryRetry, NextAtMs: g.Node.NowMs + 300_000})
+}
+
+func TestHeadlinesSayWhatIsStuck(t *testing.T) {
+	t.Parallel()
+	g, b := gatewayAt(t, fsm.Level8)
+	for i := range 3 {
+		g.Post(t, apitest.StripeRoute, apitest.StripeEvent(fmt.Sprint("evt_", i), "charge.succeeded"))
+		failOnce(g, g.Events()[i])
+	}
+	b.Want(b.Send("GET", apitest.SourcePages, nil), 200, "The only one is failing.")
+
+	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: g.Events()[0].ID, Number: 2, Result: fsm.DeliverySucceeded})
+	b.Want(b.Send("GET", apitest.SourcePages, nil), 200, "2 events are stuck.", "Partly stuck")
+	b.Want(b.Send("GET", stripePage, nil), 200, "2 events are stuck.", "Retry now")
+	b.Want(b.Send("GET", "/backoffice/t/demo/events", nil), 200, "2 of 3 wait for delivery.")
+
+	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: g.Events()[1].ID, Number: 2, Result: fsm.DeliveryFailed})
+	b.Want(b.Send("GET", "/backoffice/t/demo/events", nil), 200, "1 of 3 failed. 1 waits for delivery.")
+}
+
+func TestPagesPromiseNoPausedAttempt(t *testing.T) {
+	t.Parallel()
+	g, b := gatewayAt(t, fsm.Level9)
+	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "charge.succeeded"), "X-Shop: a.example")
+	for by, want := range map[string]string{"retry_after": "next 13:00:00", "failures": "waits for the destination"} {
+		g.Server.Gateway.Destination = func(*fsm.Source) delivery.DestinationState {
+			return delivery.DestinationState{Breaker: "open", PausedUntilMs: g.Node.NowMs + 3_600_000, PausedBy: by}
+		}
+		for _, path := range []string{"events", "search?q=evt_1", "search?q=charge", "search?q=a.example&header=X-Shop"} {
+			w := b.Send("GET", "/backoffice/t/demo/"+path, nil)
+			if b.Want(w, 200, want); strings.Contains(w.Body.String(), "due now") {
+				t.Errorf("paused by %s, the page %s says \"due now\"", by, path)
+			}
+		}
+	}
+}

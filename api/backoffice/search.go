@@ -24,6 +24,8 @@ const (
 type searchPage struct {
 	// Query is the text to search for. Scope limits the search for records to one scope. Says is the page's headline.
 	Query, Scope, Says string
+	// Header names the header of events that is searched instead of their payloads, or is "".
+	Header string
 	// Trimmed links to the search for the text without its leading and trailing spaces. Its Path is "" if the text has none.
 	Trimmed choice
 	Parts   []searchPart
@@ -48,7 +50,7 @@ type searchPart struct {
 // for a single section of the page, a link names that section in the query parameter "in", and adds the parameter "cursor".
 func search(ctx context.Context, v *visit) (page, error) {
 	q := v.r.URL.Query()
-	p := &searchPage{Query: q.Get("q"), Scope: q.Get("scope"), Trimmed: v.trimmedSearch(q.Get("q"))}
+	p := &searchPage{Query: q.Get("q"), Scope: q.Get("scope"), Header: strings.TrimSpace(q.Get("header")), Trimmed: v.trimmedSearch(q.Get("q"))}
 	switch {
 	case p.Query == "":
 		p.Says = "Type a key, the start of a key or of an event’s id, or a text in a payload."

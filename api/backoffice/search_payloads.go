@@ -16,10 +16,13 @@ func (p *searchPage) addPayloads(ctx context.Context, v *visit, cursor string) e
 		return nil
 	}
 	part := searchPart{Title: "Events whose payload contains it"}
-	from := func(cursor string) string {
-		return queryOf("q", p.Query, "scope", p.Scope, "in", "payloads", "cursor", cursor)
+	if p.Header != "" {
+		part.Title = "Events whose header " + p.Header + " contains it"
 	}
-	query := types.EventSearch{PayloadContains: text, Limit: listedMatches, Cursor: cursor, Raw: v.Who.Role == "admin"}
+	from := func(cursor string) string {
+		return queryOf("q", p.Query, "scope", p.Scope, "header", p.Header, "in", "payloads", "cursor", cursor)
+	}
+	query := types.EventSearch{PayloadContains: text, Header: p.Header, Limit: listedMatches, Cursor: cursor, Raw: v.Who.Role == "admin"}
 	found, err := v.api.SearchEvents(ctx, query)
 	switch code := client.CodeOf(err); {
 	case code == "rate_limited": // the other sections of the page are still useful
@@ -27,6 +30,10 @@ func (p *searchPage) addPayloads(ctx context.Context, v *visit, cursor string) e
 		part.More = from(cursor)
 	case code == "not_found":
 		part.Reach = "Payloads were not searched, because the leader has an older version."
+	case code == "invalid_field" && p.Header != "":
+		part.Reach = "No event can have a header of that name."
+	case code == "upgrade_pending":
+		part.Reach = "Headers can be searched once all nodes are upgraded."
 	case err != nil:
 		return err
 	case found.SearchedBackTo.IsZero() && found.NextCursor == "": // there are no events

@@ -44,6 +44,7 @@ type sourceRow struct {
 	To        string
 	Delivered string
 	Processed int64       // the number of events delivered in the last 24 hours
+	Stuck     int64       // see stuckEvents
 	Chart     *eventChart // nil without events
 }
 
@@ -119,18 +120,24 @@ func listSources(ctx context.Context, v *visit) (page, error) {
 	}
 	l := &sourceList{MayKeep: v.allows("admin:tenant"), Saved: v.r.URL.Query().Has("saved")}
 	var failing, stopped int
+	var stuck int64
 	for i := range list.Sources {
 		row := v.sourceRow(&list.Sources[i], sparkHeight)
-		switch row.State.Class {
-		case "bad":
+		switch {
+		case row.State == stuckState:
+			stuck += row.Stuck
+		case row.State.Class == "bad":
 			failing++
-		case "warn":
+		case row.State.Class == "warn":
 			stopped++
 		}
 		l.Rows = append(l.Rows, row)
 	}
 	slices.SortFunc(l.Rows, func(a, b sourceRow) int { return cmp.Compare(a.Title, b.Title) })
 	l.Says = saySources(failing, stopped, len(l.Rows))
+	if stuck > 0 && failing+stopped == 0 {
+		l.Says = sayStuck(stuck)
+	}
 	v.LiveURL = v.Path("sources")
 	return sourcesPage{List: l}, nil
 }
@@ -158,6 +165,7 @@ func (v *visit) sourceRow(s *types.Source, height int) sourceRow {
 		row.Chart.Label = count(total.all, "event", "events") + " in 24 hours, " + words.Number(total.delivered) + " delivered"
 	}
 
+	row.Stuck = v.stuckEvents(s)
 	row.State, row.Says, row.Note = v.sourceState(s)
 	return row
 }
@@ -196,12 +204,35 @@ func histogramToDraw(s *types.Source) *types.EventHistogram {
 	return &h
 }
 
+// stuckState is the state of a source that delivers some events while others are stuck.
+var stuckState = state{"warn", "wait", "Partly stuck"}
+
+// stuckEvents counts the queued events of those destinations of a source whose events all wait for a later attempt.
+func (v *visit) stuckEvents(s *types.Source) (events int64) {
+	deliveries := []types.SourceDelivery{s.Delivery}
+	if len(s.Destinations) > 0 {
+		deliveries = nil
+	}
+	for _, d := range s.Destinations {
+		if d.Enabled {
+			deliveries = append(deliveries, d.Delivery)
+		}
+	}
+	for _, d := range deliveries {
+		if d.NextAttemptAt.Sub(v.b.cfg.Now()) > time.Second { // the clocks of two nodes differ a little
+			events += d.Queued
+		}
+	}
+	return events
+}
+
 // sourceState returns the fields State, Says and Note of a sourceRow. If a source has several problems, the first matching
 // case of the switch wins.
 func (v *visit) sourceState(s *types.Source) (_ state, says, note string) {
 	failing := failingDestinations(s)
 	off := s.DisabledDestinations()
 	total := totalsOf(s.Histogram)
+	stuck := v.stuckEvents(s)
 
 	switch {
 	case v.Tenant.Status == "suspended":
@@ -239,6 +270,13 @@ func (v *visit) sourceState(s *types.Source) (_ state, says, note string) {
 		failingFor := types.Roughly(max(0, v.b.cfg.Now().Sub(s.Delivery.FailingSince.Time)))
 		note = sayResponse(s.Delivery.LastFailure) + " for " + failingFor
 		return state{"bad", "no", "Failing"}, "Nothing delivered for " + failingFor + ".", note
+
+	// The leader forgets failures at each success and each election, so the stored events must tell the rest.
+	case total.all > 0 && total.delivered == 0 && stuck+total.failed > 0:
+		return state{"bad", "no", "Failing"}, "Nothing delivered in 24 hours.", "nothing delivered in 24 hours"
+
+	case stuck > 0:
+		return stuckState, sayStuck(stuck), count(stuck, "event waits", "events wait")
 
 	case total.all == 0:
 		return state{"idle", "wait", "Ready"}, "No event in the last 24 hours.", ""

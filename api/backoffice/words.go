@@ -452,6 +452,24 @@ func sayEvents(failed, all int64, within string) string {
 	}
 }
 
+// sayUndelivered returns the headline of a list in which events wait for their delivery, and "" for any other list.
+func sayUndelivered(n *types.StatusCounts) string {
+	waiting := n.Queued + n.Held
+	ofAll := " of " + words.Number(allOf(n))
+	wait := words.Form(waiting, " waits", " wait") + " for delivery."
+	switch {
+	case waiting == 0:
+		return ""
+	case n.DeliveryFailed == 0:
+		return words.Number(waiting) + ofAll + wait
+	default:
+		return words.Number(n.DeliveryFailed) + ofAll + " failed. " + words.Number(waiting) + wait
+	}
+}
+
+// sayStuck says how many events wait for a retry.
+func sayStuck(events int64) string { return count(events, "event is", "events are") + " stuck." }
+
 // sayNewEvents announces events that the list does not show yet.
 func sayNewEvents(n int) string {
 	if n >= 2*listedEvents {
@@ -499,6 +517,9 @@ func sayOutcome(e *types.Event) string {
 	case "queued":
 		if e.NextAttemptAt.IsZero() {
 			return "Queued"
+		}
+		if e.PausedBy == pausedByFailures {
+			return "Attempt " + words.Number(e.Attempts+1) + " waits, because the destination fails"
 		}
 		return "Attempt " + words.Number(e.Attempts+1) + " is due"
 	default:

@@ -87,7 +87,7 @@ type DestinationSettings struct {
 	EventTypes []string `json:"eventTypes,omitzero" maxItems:"50" minBytes:"1" maxBytes:"256"`
 	// Filter maps up to 8 JSON Pointers to the values that the payload may have at those places. Each pointer can have up to
 	// 20 values or patterns. The destination gets an event only if its payload matches at every pointer. An empty object
-	// removes the filter.
+	// removes the filter. A key such as header:X-Shopify-Shop-Domain names a header instead, and needs feature level 9.
 	Filter map[string][]string `json:"filter,omitzero" maxItems:"20" maxBytes:"256"`
 	// Headers are custom headers to send with each attempt. They replace all of the destination's earlier headers, and are
 	// stored encrypted. They are removed when callbackUrl changes to another host or port, or from https to http.

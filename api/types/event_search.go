@@ -6,6 +6,9 @@ type EventSearch struct {
 	// PayloadContains is the text to find, such as order-48200. The search is case-sensitive. It skips sensitive values that
 	// are masked.
 	PayloadContains string `json:"payloadContains" required:"true" minBytes:"1" maxBytes:"512"`
+	// Header is the name of a header, such as X-Shopify-Shop-Domain. The text is then searched in that header instead of the
+	// payload. It needs feature level 9.
+	Header string `json:"header,omitzero" minBytes:"1" maxBytes:"256"`
 	EventFilter
 	// Status selects events with this status, as in a list of events.
 	Status string `json:"status,omitzero" enum:"queued,processed,delivery_failed,held,ignored,cached,payload_mismatch,unmatched"`

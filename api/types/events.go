@@ -149,7 +149,7 @@ type Event struct {
 	Attempts int64 `json:"attempts"`
 	// ReplayCount is how often the provider sent the event again.
 	ReplayCount int64 `json:"replayCount"`
-	// NextAttemptAt is when the next attempt begins.
+	// NextAttemptAt is when the next attempt begins. While the destination is paused, that is only the earliest time.
 	NextAttemptAt Time `json:"nextAttemptAt,omitzero"`
 	// PausedBy says why the destination of a queued event is paused. It has the same values as in SourceDelivery.
 	PausedBy string `json:"pausedBy,omitzero"`

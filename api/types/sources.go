@@ -97,7 +97,7 @@ type SourceSecret struct {
 // SourceDelivery is the state of the deliveries to a destination.
 type SourceDelivery struct {
 	// Breaker is the state of the circuit breaker. It is closed until five attempts in a row have failed. It is then open
-	// during a pause, and half_open while the next attempt tests whether the destination works again.
+	// while retries pause, and half_open while the next attempt tests whether the destination works again.
 	Breaker string `json:"breaker" enum:"closed,open,half_open"`
 	// InFlight is the number of attempts under way.
 	InFlight int `json:"inFlight"`
@@ -111,7 +111,8 @@ type SourceDelivery struct {
 	// PausedUntil is when the destination's pause ends. Replaying an event ends the pause sooner.
 	PausedUntil Time `json:"pausedUntil,omitzero"`
 	// PausedBy says why the destination is paused: failures if attempts have failed, retry_after if the destination has
-	// asked for the pause, or missing_key if the leader cannot decrypt the payloads. More values may be added.
+	// asked for the pause, or missing_key if the leader cannot decrypt the payloads. With failures, only retries
+	// pause. More values may be added.
 	PausedBy string `json:"pausedBy,omitzero"`
 	// FailingSince is when the current series of failed attempts began.
 	FailingSince Time `json:"failingSince,omitzero"`
@@ -220,7 +221,7 @@ type SourceSettings struct {
 	EventTypes []string `json:"eventTypes,omitzero" maxItems:"50" minBytes:"1" maxBytes:"256"`
 	// Filter maps up to 8 JSON Pointers to the values that the payload may have at those places. Each pointer can have up to
 	// 20 values or patterns. The destination gets an event only if its payload matches at every pointer. An empty object
-	// removes the filter.
+	// removes the filter. A key such as header:X-Shopify-Shop-Domain names a header instead, and needs feature level 9.
 	Filter map[string][]string `json:"filter,omitzero" maxItems:"20" maxBytes:"256"`
 	// Headers are custom headers to send with each attempt. They replace all of the destination's earlier headers, and are
 	// stored encrypted. They are removed when callbackUrl changes to another host or port, or from https to http.
@@ -229,6 +230,7 @@ type SourceSettings struct {
 	TimeoutSeconds *int64 `json:"timeoutSeconds,omitzero" maximum:"300"`
 	// OrderBy is a JSON Pointer into the payload. Events with the same value at that pointer get their first attempts in the
 	// order of arrival. An empty string restores the default, which orders Telegram's events by chat and Meta's by user.
+	// A value such as header:X-Shopify-Shop-Domain names a header instead, and needs feature level 9.
 	OrderBy *string `json:"orderBy,omitzero" maxBytes:"256"`
 	// Options are the new options, which replace all that the source had.
 	Options *SourceOptions `json:"options,omitzero" maxBytes:"4096"`

@@ -1,7 +1,6 @@
 package webhook
 
 import (
-	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -78,20 +77,26 @@ func (o object) encode() jsontext.Value {
 	return append(b, '}')
 }
 
+// A batch is large once it has more events than this, or several events with more bytes than this.
+const smallBatchEvents, smallBatchBytes = 64, 256 << 10
+
 // batch collects the events of a request, up to MaxEvents and maxNarrowedBytes.
 type batch struct {
 	events []Event
 	bytes  int
 }
 
-func (b *batch) add(ctx context.Context, e Event) error {
+func (b *batch) add(r Request, e Event) error {
 	b.events = append(b.events, e)
 	b.bytes += len(e.Payload)
+	isLarge := len(b.events) > smallBatchEvents || len(b.events) > 1 && b.bytes > smallBatchBytes
 	switch {
 	case len(b.events) > MaxEvents:
 		return fmt.Errorf("%w: %w", ErrUnreadable, errTooManyIDs)
 	case b.bytes > maxNarrowedBytes:
 		return errBatchTooLarge
+	case isLarge && r.admitBatch != nil:
+		r.admitBatch()
 	}
-	return ctx.Err()
+	return r.context().Err()
 }

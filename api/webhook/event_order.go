@@ -17,7 +17,9 @@ var pointerEscapes = strings.NewReplacer("~", "~0", "/", "~1")
 // adds to the tree the JSON Pointers of the fields that may hold the key. Call the returned function after the tree has
 // scanned the payload, to get the key.
 func (r Router) watchOrder(tree *pointerTree, rawType string) func() string {
-	switch {
+	switch header, isHeader := HeaderNamedBy(r.OrderBy); {
+	case isHeader:
+		return func() string { return r.Header.Get(header) }
 	case r.OrderBy != "":
 		return watchFirst(tree, r.OrderBy)
 	case r.Provider == "telegram":

@@ -113,6 +113,7 @@ func parseAdyenItem(element jsontext.Value) (item adyenItem, err error) {
 // order to recognise a duplicate. Adyen repeats a request until the response is "[accepted]".
 func readAdyen(_ Source, r Request, _ int) (Receipt, error) {
 	receipt := Receipt{Response: plainResponse("[accepted]")}
+	var all batch
 	for item, err := range adyenItems(r.Body) {
 		if err != nil {
 			return Receipt{}, err
@@ -128,8 +129,11 @@ func readAdyen(_ Source, r Request, _ int) (Receipt, error) {
 		} else {
 			e.lasting = lastingJSON(item.raw, "eventDate", "additionalData.hmacSignature")
 		}
-		receipt.Events = append(receipt.Events, e)
+		if err := all.add(r, e); err != nil {
+			return Receipt{}, err
+		}
 	}
+	receipt.Events = all.events
 	if len(receipt.Events) > 0 {
 		return receipt, nil
 	}

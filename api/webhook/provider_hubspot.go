@@ -73,7 +73,7 @@ func readHubSpot(_ Source, r Request, _ int) (Receipt, error) {
 	if err != nil {
 		return Receipt{}, err
 	}
-	var receipt Receipt
+	var all batch
 	for _, element := range elements {
 		o := fieldsOf(element)
 		e := Event{
@@ -88,9 +88,11 @@ func readHubSpot(_ Source, r Request, _ int) (Receipt, error) {
 			// versions, every item must have the expected form.
 			return Receipt{}, fmt.Errorf("%w: an item has no eventId, which needs a signature of version 3", ErrUnreadable)
 		}
-		receipt.Events = append(receipt.Events, e)
+		if err := all.add(r, e); err != nil {
+			return Receipt{}, err
+		}
 	}
-	return receipt, nil
+	return Receipt{Events: all.events}, nil
 }
 
 // hubspotItems returns the items of a batch. A single item counts as a batch of one.

@@ -70,7 +70,7 @@ func splitMeta(r Request, arrays []string) (Receipt, error) {
 		err := metaEntry(entry.value, arrays, r.ReceivedAt, func(e Event) error {
 			e.RawType = strings.TrimSuffix(root.text("object")+"."+e.RawType, ".")
 			e.Payload = root.narrowed(part{entry.array, e.Payload}, "entry")
-			return all.add(r.context(), e)
+			return all.add(r, e)
 		})
 		if err != nil {
 			return Receipt{}, err

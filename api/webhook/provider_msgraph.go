@@ -63,7 +63,7 @@ func readGraph(s Source, r Request, _ int) (Receipt, error) {
 			// receipt, so that no change is dropped as a duplicate.
 			e.lasting = strconv.AppendInt(e.lasting, r.ReceivedAt.UnixNano(), 10)
 		}
-		if err := all.add(r.context(), e); err != nil {
+		if err := all.add(r, e); err != nil {
 			return Receipt{}, err
 		}
 	}

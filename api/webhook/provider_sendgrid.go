@@ -66,14 +66,16 @@ func readSendGrid(_ Source, r Request, _ int) (Receipt, error) {
 	if err != nil {
 		return Receipt{}, err
 	}
-	var receipt Receipt
+	var all batch
 	for _, element := range elements {
 		o := fieldsOf(element)
 		e := Event{ID: o.text("sg_event_id"), RawType: o.text("event"), OccurredAt: o.time("timestamp", unixSeconds), Payload: element}
 		if e.ID == "sg_event_id" { // all of SendGrid's sample events have this id
 			e.kind = idReused
 		}
-		receipt.Events = append(receipt.Events, e)
+		if err := all.add(r, e); err != nil {
+			return Receipt{}, err
+		}
 	}
-	return receipt, nil
+	return Receipt{Events: all.events}, nil
 }

@@ -79,7 +79,7 @@ func splitEchoes(r Request, events []Event) []Event {
 			}
 		}
 		for _, e := range parts {
-			if all.add(r.context(), e) != nil {
+			if all.add(r, e) != nil {
 				return events
 			}
 		}

@@ -24,13 +24,21 @@ type Request struct {
 	// Raw says that Body is delivered to the destination unchanged. Body may then contain any bytes.
 	Raw bool
 
-	ctx context.Context // may be nil
+	ctx        context.Context // may be nil
+	admitBatch func()          // may be nil
 }
 
 // WithContext returns a copy of the request that has ctx. When ctx ends, Accept stops working on that request and returns
 // ctx's error.
 func (r Request) WithContext(ctx context.Context) Request {
 	r.ctx = ctx
+	return r
+}
+
+// WithBatchLimit returns a copy of the request for which Accept calls admit before it goes on with each event of a large, verified
+// batch. The events of a batch can need a hundred times the memory of its body, so admit may wait, until the request's context ends.
+func (r Request) WithBatchLimit(admit func()) Request {
+	r.admitBatch = admit
 	return r
 }
 

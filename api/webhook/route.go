@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"net/http"
 
 	"github.com/syllecta/syllecta/fsm"
 )
@@ -10,10 +11,12 @@ import (
 // serves one source.
 type Router struct {
 	Provider string
-	// OrderBy is a JSON Pointer that replaces the provider's own order key; "" for none.
+	// OrderBy is a JSON Pointer or a header that replaces the provider's own order key; "" for none. See HeaderNamedBy.
 	OrderBy string
 	// Filters are those of the source's destinations.
 	Filters []fsm.Filter
+	// Header has the stored headers of the events' request.
+	Header http.Header
 }
 
 // Route is the result of a Router for one event.
@@ -43,7 +46,7 @@ func (r Router) RouteAll(ctx context.Context, events ...Event) ([]Route, error) 
 		var tree pointerTree
 		fineType := watchFineType(&tree, r.Provider, events[i].RawType)
 		order := r.watchOrder(&tree, events[i].RawType)
-		refusals := watchFilters(&tree, filters)
+		refusals := watchFilters(&tree, filters, r.Header)
 		// If the payload cannot be parsed, its Route stays empty, so no filter refuses the event.
 		if tree.scan(ctx, events[i].Payload) == nil {
 			routes[i] = Route{FineType: fineType(), Order: order(), Refused: refusals()}

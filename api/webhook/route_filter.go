@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 
@@ -40,13 +41,21 @@ func withSingleStars(filters []fsm.Filter) []fsm.Filter {
 
 // watchFilters adds the fields that the filters check to a pointerTree. Call the returned function after the tree has
 // scanned a payload. It returns the filters that refuse that payload.
-func watchFilters(tree *pointerTree, filters []fsm.Filter) func() []fsm.FilterID {
+func watchFilters(tree *pointerTree, filters []fsm.Filter, header http.Header) func() []fsm.FilterID {
 	matches := make([][]fieldMatch, len(filters))
 	for i, filter := range filters {
 		matches[i] = make([]fieldMatch, len(filter.Fields))
 		for j, field := range filter.Fields {
-			matches[i][j].patterns = field.Values
-			*tree = append(*tree, watch{pointer: field.Pointer, visit: matches[i][j].compare, elements: true})
+			match := &matches[i][j]
+			match.patterns = field.Values
+			name, isHeader := HeaderNamedBy(field.Pointer)
+			if !isHeader {
+				*tree = append(*tree, watch{pointer: field.Pointer, visit: match.compare, elements: true})
+				continue
+			}
+			for _, value := range header.Values(name) {
+				match.compareText(value)
+			}
 		}
 	}
 	return func() (refused []fsm.FilterID) {
@@ -81,9 +90,13 @@ func (m *fieldMatch) compare(value jsontext.Value) {
 	case jsontext.KindBeginObject, jsontext.KindBeginArray:
 		m.matched = m.matched || slices.Contains(m.patterns, "*")
 	default:
-		text := plainText(value)
-		m.matched = m.matched || slices.ContainsFunc(m.patterns, func(pattern string) bool { return fsm.MatchesPattern(pattern, text) })
+		m.compareText(plainText(value))
 	}
+}
+
+func (m *fieldMatch) compareText(text string) {
+	m.seen = true
+	m.matched = m.matched || slices.ContainsFunc(m.patterns, func(pattern string) bool { return fsm.MatchesPattern(pattern, text) })
 }
 
 // plainText returns the text of a string, or a number or boolean as it was written; otherwise "".

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"net/http"
 	"strconv"
 	"strings"
 
@@ -34,6 +35,11 @@ func searchEvents(ctx context.Context, req *request, in types.EventSearch) (*typ
 	if err != nil {
 		return nil, err
 	}
+	if in.Header != "" {
+		if err := req.RequireLevel(ctx, fsm.Level9, "header"); err != nil {
+			return nil, err
+		}
+	}
 	if err := req.TakeSearch(t); err != nil {
 		return nil, err
 	}
@@ -51,6 +57,7 @@ func searchEvents(ctx context.Context, req *request, in types.EventSearch) (*typ
 			req:    req,
 			tenant: t,
 			text:   []byte(in.PayloadContains),
+			header: in.Header,
 			limit:  cmp.Or(int(in.Limit), defaultListedEvents),
 			found:  types.FoundEvents{Events: []types.Event{}, Masked: masked},
 		}
@@ -80,6 +87,11 @@ func searchQueryFrom(in *types.EventSearch) (fsm.EventQuery, error) {
 	if in.PayloadContains == "" {
 		return fsm.EventQuery{}, problem.MissingField.New("payloadContains is required")
 	}
+	if in.Header != "" {
+		if err := webhook.CheckHeaderName(in.Header); err != nil {
+			return fsm.EventQuery{}, problem.InvalidField.New("header %s", err)
+		}
+	}
 	q, err := eventQueryFrom(&in.EventFilter, in.Status)
 	if err != nil || in.Cursor == "" {
 		return q, err
@@ -98,6 +110,7 @@ type payloadSearch struct {
 	req    *request
 	tenant *fsm.Tenant
 	text   []byte
+	header string // the header that is searched instead of the payload, or ""
 	limit  int
 	found  types.FoundEvents
 	// The field `large` holds an event whose payload is so large that decoding it needs a separate memory reservation.
@@ -112,6 +125,8 @@ type payloadSearch struct {
 func (s *payloadSearch) visit(e *fsm.Event) (decodedBytes int, more bool) {
 	s.found.SearchedBackTo = types.TimeOf(e.ReceivedAtMs)
 	switch {
+	case e.Detail != "" && s.header != "": // the cluster's own events have no headers
+		s.compare(e, nil)
 	case e.Detail != "":
 		s.compare(e, []byte(e.Detail))
 	case e.Form == fsm.PayloadNone:
@@ -153,6 +168,10 @@ func (s *payloadSearch) search(e *fsm.Event, plain []byte) {
 		s.skip(s.req.logUnreadablePayload(e, err))
 		return
 	}
+	if s.header != "" {
+		s.searchHeader(e, stored.Headers)
+		return
+	}
 	if s.found.Masked {
 		stored.Payload = redact.JSON(stored.Payload)
 		if string(stored.Payload) == `"`+redact.Redacted+`"` {
@@ -163,11 +182,19 @@ func (s *payloadSearch) search(e *fsm.Event, plain []byte) {
 	s.compare(e, stored.Payload)
 }
 
+// searchHeader looks for the text in the values of the header s.header.
+func (s *payloadSearch) searchHeader(e *fsm.Event, headers http.Header) {
+	if s.found.Masked {
+		headers = redact.Header(headers)
+	}
+	s.compare(e, []byte(strings.Join(headers.Values(s.header), "\n")))
+}
+
 // compare adds the event to the page if the payload contains the text. In any case, it counts the payload as searched.
 func (s *payloadSearch) compare(e *fsm.Event, payload []byte) {
 	s.found.Searched++
 	if containsText(payload, s.text) {
-		s.found.Events = append(s.found.Events, eventOf(e, s.req.Node().Directory()))
+		s.found.Events = append(s.found.Events, s.req.eventWithPause(e))
 	}
 }
 

@@ -2,6 +2,7 @@ package gatewayapi
 
 import (
 	"github.com/syllecta/syllecta/api/internal/certificates"
+	"github.com/syllecta/syllecta/api/internal/limiter"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
@@ -37,3 +38,6 @@ func (a *API) SourcesWithRefusals() int          { return len(a.refusals.bySourc
 func (a *API) SourceOf(req *pipeline.Request, s *fsm.Source) *types.Source {
 	return a.request(req).sourceOf(s)
 }
+
+// BatchSlots returns the slots for large batches.
+func BatchSlots(a *API) *limiter.Memory { return a.batchSlots }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
@@ -34,9 +35,12 @@ func (in *ingress) route(
 	// Look the source up again. It holds the filter of its first destination, and that filter may have changed since
 	// in.source was read.
 	source := cmp.Or(dir.SourceByID(in.source.ID), in.source)
-	router := webhook.Router{Provider: in.source.Provider, OrderBy: in.source.OrderBy, Filters: filtersOf(dir, source)}
+	router := webhook.Router{Provider: in.source.Provider, OrderBy: in.source.OrderBy, Filters: filtersOf(dir, source), Header: in.kept}
 	routes, err := router.RouteAll(ctx, events...)
-	if err != nil {
+	switch {
+	case err != nil && len(router.Filters) == 0:
+		return outOfTime("reading the webhook's events; send smaller batches, or raise --request-timeout")
+	case err != nil:
 		return outOfTime(filteringWork)
 	}
 
@@ -111,7 +115,7 @@ func (req *request) refusingFilters(ctx context.Context, e *fsm.Event, page *sel
 		req.logUnreadablePayload(e, err)
 		return nil, nil
 	}
-	routes, err := webhook.Router{Filters: filters}.RouteAll(ctx, webhook.Event{Payload: stored.Payload})
+	routes, err := webhook.Router{Filters: filters, Header: stored.Headers}.RouteAll(ctx, webhook.Event{Payload: stored.Payload})
 	if err != nil {
 		return nil, outOfTime(filteringWork)
 	}
@@ -144,7 +148,7 @@ func checkRouting(in *types.SourceSettings) *problem.Problem {
 		if len(pointer) > fsm.MaxPointerBytes {
 			return problem.InvalidField.New("filter has a pointer of more than %d bytes", fsm.MaxPointerBytes)
 		}
-		if err := webhook.CheckPointer(pointer); err != nil {
+		if err := checkField(pointer); err != nil {
 			return problem.InvalidField.New("filter: %q %s", pointer, err)
 		}
 		if len(in.Filter[pointer]) == 0 {
@@ -152,11 +156,33 @@ func checkRouting(in *types.SourceSettings) *problem.Problem {
 		}
 	}
 	if in.OrderBy != nil && *in.OrderBy != "" {
-		if err := webhook.CheckPointer(*in.OrderBy); err != nil {
+		if err := checkField(*in.OrderBy); err != nil {
 			return problem.InvalidField.New("orderBy %s", err)
 		}
 	}
 	return nil
+}
+
+// checkField returns an error unless a text is a JSON Pointer, or names a header.
+func checkField(field string) error {
+	if name, isHeader := webhook.HeaderNamedBy(field); isHeader {
+		return webhook.CheckHeaderName(name)
+	}
+	err := webhook.CheckPointer(field)
+	if err != nil && !strings.HasPrefix(field, "/") {
+		return fmt.Errorf("%w, nor a header such as header:X-Shopify-Shop-Domain", err)
+	}
+	return err
+}
+
+// routesByHeader reports whether a destination's filter or orderBy names a header. A leader of an older release would find no
+// value there.
+func routesByHeader(s *fsm.Source) bool {
+	isHeader := func(field string) bool {
+		_, ok := webhook.HeaderNamedBy(field)
+		return ok
+	}
+	return isHeader(s.OrderBy) || slices.ContainsFunc(s.Filter.Fields, func(f fsm.FieldFilter) bool { return isHeader(f.Pointer) })
 }
 
 // checkRoutingOf refuses a filter or an orderBy if the source's provider or the cluster's feature level does not support
@@ -172,6 +198,9 @@ func (req *request) checkRoutingOf(s *fsm.Source) *problem.Problem {
 	case !req.Node().Directory().HasLevel(fsm.Level6):
 		return problem.UpgradePending.New(
 			"filter and orderBy need feature level %d: upgrade all nodes first; nothing was changed", fsm.Level6)
+	case routesByHeader(s) && !req.Node().Directory().HasLevel(fsm.Level9):
+		return problem.UpgradePending.New(
+			"a header in filter or orderBy needs feature level %d: upgrade all nodes first; nothing was changed", fsm.Level9)
 	}
 	return nil
 }

@@ -58,6 +58,7 @@ type Config struct {
 	DialProvider  delivery.DialFunc
 	Destination   func(*fsm.Source) delivery.DestinationState
 	Resume        func(fsm.SourceID)
+	SendAgain     func(fsm.SourceID, []fsm.EventID)
 }
 
 // API serves the gateway of one node. It is safe for concurrent use: each field is either set only once, by New, or is
@@ -70,6 +71,7 @@ type API struct {
 	certificates      *certificates.Store
 	certificateLimits *certificateLimits
 	replayLimits      *limiter.Buckets[fsm.TenantID]
+	batchSlots        *limiter.Memory
 	invalidSignatures atomic.Int64 // counts the invalid signatures of all providers together
 	refusals          refusals
 
@@ -87,6 +89,7 @@ func New(p *pipeline.Server, cfg Config) (*API, error) {
 		certificates:      certificates.New(cfg.DialProvider),
 		certificateLimits: newCertificateLimits(),
 		replayLimits:      limiter.NewBuckets[fsm.TenantID]("replays", replayWindow),
+		batchSlots:        newBatchSlots(p),
 	}
 	if err := a.registerMetrics(p.Config().Metrics); err != nil {
 		return nil, fmt.Errorf("registering the API's metrics: %w", err)

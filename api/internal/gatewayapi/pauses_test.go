@@ -52,3 +52,52 @@ func TestReplayEndsAPause(t *testing.T) {
 		})
 	}
 }
+
+func TestReplayDuringAPauseSendsThatEvent(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		state      delivery.DestinationState
+		path, body string
+	}{
+		"during a pause":       {delivery.DestinationState{PausedUntilMs: 1 << 50, PausedBy: "failures"}, "/v1/events/%s/replay", ""},
+		"beside a probe":       {delivery.DestinationState{HoldsRetries: true}, "/v1/events/%s/replay", ""},
+		"with all that failed": {delivery.DestinationState{HoldsRetries: true}, "/v1/replays%.0s", `{"status":"queued"}`},
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := apitest.NewGateway(t, nil)
+			raiseTo(g, fsm.Level8)
+			g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_failed", "charge.succeeded"))
+			g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_new", "charge.succeeded"))
+			failed := g.Events()[0].ID
+			g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: failed, Number: 1, Result: fsm.DeliveryRetry})
+			g.Server.Gateway.Destination = func(*fsm.Source) delivery.DestinationState { return c.state }
+			var sent []fsm.EventID
+			g.Server.Gateway.SendAgain = func(_ fsm.SourceID, events []fsm.EventID) { sent = append(sent, events...) }
+
+			apitest.Ask[struct{}](t, g, "POST", fmt.Sprintf(c.path, failed), c.body)
+			if !slices.Equal(sent, []fsm.EventID{failed}) {
+				t.Errorf("the events %v go first, want %v", sent, failed)
+			}
+		})
+	}
+}
+
+func TestPauseAfterFailuresDelaysOnlyRetries(t *testing.T) {
+	t.Parallel()
+	g := apitest.NewGateway(t, nil)
+	raiseTo(g, fsm.Level8)
+	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_failed", "charge.succeeded"))
+	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_new", "charge.succeeded"))
+	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: g.Events()[0].ID, Number: 1, Result: fsm.DeliveryRetry})
+	untilMs := g.Node.NowMs + 30_000
+	g.Server.Gateway.Destination = func(*fsm.Source) delivery.DestinationState {
+		return delivery.DestinationState{Breaker: "open", PausedUntilMs: untilMs, PausedBy: "failures", HoldsRetries: true}
+	}
+
+	listed := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events", "").Events
+	found := apitest.Ask[types.FoundEvents](t, g, "GET", "/v1/event-search?payloadContains=charge", "").Events
+	for _, events := range [][]types.Event{listed, found} {
+		wantEqual(t, "next attempt of the new event", events[0].NextAttemptAt.UnixMilli(), g.Node.NowMs)
+		wantEqual(t, "next attempt of the failed event", events[1].NextAttemptAt.UnixMilli(), untilMs)
+	}
+}

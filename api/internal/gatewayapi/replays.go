@@ -30,7 +30,7 @@ func (req *request) takeReplayTokens(t *fsm.Tenant, cost int) error {
 func newReplayNonce() string { return apikey.NewPublicID("rpl_") }
 
 // replayEvent delivers an event again, and restarts its retry schedule. For a queued event, the next attempt starts at once.
-// If the event's destination is paused, the replay ends the pause.
+// If the event's destination is paused, the replay ends the pause, and the event goes first.
 func replayEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedEvents, error) {
 	t, e, err := req.event(ctx)
 	if err != nil {
@@ -40,7 +40,7 @@ func replayEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedE
 		return nil, err
 	}
 	if req.waitsForPause(e) {
-		req.api.Resume(e.Source)
+		req.resume(destinationSet{e.Source: {e.ID}})
 		return &types.ChangedEvents{OK: true, Changed: 1}, nil
 	}
 
@@ -61,6 +61,9 @@ func replayEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedE
 
 	destinations := destinationSet{}
 	destinations.add(e, req.Node().Directory(), cmd.Refused[e.ID])
+	if pausedBy, _ := req.pauseOf(e.Source); pausedBy != "" && !e.Unmatched() {
+		destinations.include(e.Source, e.ID)
+	}
 	req.resume(destinations)
 	return changed, nil
 }
@@ -227,8 +230,12 @@ func (req *request) selectReplayable(ctx context.Context, s *selection, out *typ
 
 		s.addWithCopies(e, copiesOf(e, dir, refused))
 		page.destinations.add(e, dir, refused)
-		if req.waitsForPause(e) {
-			page.waiting++
+		if !req.waitsForPause(e) {
+			return true, nil
+		}
+		page.waiting++
+		if e.Attempts > 0 { // a new event needs no help, and keeps its order
+			page.destinations.include(e.Source, e.ID)
 		}
 		return true, nil
 	})

@@ -74,7 +74,7 @@ func eventRoutes(under string, as pipeline.Role, read, write fsm.Scopes) []pipel
 		{Method: "GET", Path: events, Role: as, Scope: read, Reserves: pipeline.ListingBytes,
 			Endpoint: pipeline.Handle(listEvents, pipeline.OK("events"))},
 		{Method: "GET", Path: under + "/event-search", Role: as, Scope: read, Reserves: pipeline.ListingBytes,
-			Endpoint: pipeline.Handle(searchEvents, pipeline.OK("events_searched")).Or(problem.MissingField)},
+			Endpoint: pipeline.Handle(searchEvents, pipeline.OK("events_searched")).Or(problem.MissingField, problem.UpgradePending)},
 		{Method: "GET", Path: oneEvent, Role: as, Scope: read, Reserves: eventBytes,
 			Endpoint: pipeline.HandleAs(appendEvent, showEvent, pipeline.OK("event"))},
 		{Method: "POST", Path: oneEvent + "/replay", Role: as, Scope: write, Limit: small, Reserves: pipeline.ListingBytes,
@@ -129,11 +129,12 @@ func sourceRoutes(under string, as pipeline.Role, scope fsm.Scopes) []pipeline.R
 			Endpoint: pipeline.Handle(listDestinations, pipeline.OK("destinations"))},
 		{Method: "POST", Path: destinations, Role: as, Scope: scope, Limit: SourceBodyBytes,
 			Endpoint: pipeline.Handle(createDestination, pipeline.Created("destination_created")).
-				Or(problem.Conflict, problem.LimitReached, problem.NoKEK)},
+				Or(problem.Conflict, problem.LimitReached, problem.NoKEK, problem.UpgradePending)},
 		{Method: "GET", Path: oneDestination, Role: as, Scope: scope,
 			Endpoint: pipeline.Handle(showDestination, pipeline.OK("destination"))},
 		{Method: "PATCH", Path: oneDestination, Role: as, Scope: scope, Limit: SourceBodyBytes,
-			Endpoint: pipeline.Handle(updateDestination, pipeline.OK("destination_updated")).Or(problem.Conflict, problem.NoKEK)},
+			Endpoint: pipeline.Handle(updateDestination, pipeline.OK("destination_updated")).
+				Or(problem.Conflict, problem.NoKEK, problem.UpgradePending)},
 		{Method: "DELETE", Path: oneDestination, Role: as, Scope: scope,
 			Endpoint: pipeline.Handle(deleteDestination, pipeline.OK("destination_deleted")).Or(problem.Conflict)},
 		{Method: "POST", Path: oneDestination + "/signing-secret", Role: as, Scope: scope, Limit: small,

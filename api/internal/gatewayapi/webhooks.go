@@ -252,7 +252,13 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 	if p != nil {
 		return got, p
 	}
+	slot := batchSlot{slots: req.api.batchSlots, tenant: in.tenant.ID}
+	defer slot.release()
+	in.request = in.request.WithBatchLimit(func() { slot.take(ctx) })
 	got.receipt, err = req.verifyWebhook(ctx, in, &adapter)
+	if slot.timedOut() {
+		return got, outOfTime(waitingForBatches)
+	}
 	if err != nil {
 		return got, err
 	}

@@ -284,6 +284,7 @@ func deliverEvents(s *settings.Node) error {
 	s.API.CheckCallback = guard.CheckURL
 	s.API.Destination = worker.Destination
 	s.API.Resume = worker.Resume
+	s.API.SendAgain = worker.SendAgain
 	s.Cluster.OnLeader = func(ctx context.Context, n *cluster.Node) { worker.Run(ctx, n) }
 	return nil
 }

@@ -23,6 +23,7 @@ func newEventsSearch(f *cli.TenantFlags) *cobra.Command {
 			"searched only with --raw. The search reads each payload, so --from and the other filters make it shorter. It says how many events\n" +
 			"had no kept payload.",
 		Example: `  syllecta events search order-48200 --tenant shop
+  syllecta events search acme.myshopify.com --header X-Shopify-Shop-Domain --tenant shop
   syllecta events search order-48200 --api-key-file key --provider stripe --from 2026-11-01 --json`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -31,6 +32,8 @@ func newEventsSearch(f *cli.TenantFlags) *cobra.Command {
 	cmd.Flags().IntVar(&limit, "limit", defaultEventsLimit, "largest `number` of events")
 	cmd.Flags().StringVar(&search.Cursor, "cursor", "", "`cursor` with which the previous search ended")
 	cmd.Flags().BoolVar(&search.Raw, "raw", false, "search masked values, too; needs the admin token or the policy raw_debug_window")
+	cmd.Flags().StringVar(&search.Header, "header", "", "`name` of a header to search instead of the payload")
+	cli.CompleteFlag(cmd, "header", cobra.NoFileCompletions)
 	cli.CompleteFlag(cmd, "cursor", cobra.NoFileCompletions)
 	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
 		if err := cmp.Or(filter.check(cmd, eventStatuses), cli.InRange("limit", limit, 1, maxEventsLimit)); err != nil {

@@ -21,12 +21,14 @@ type routingFlags struct {
 
 func (r *routingFlags) addFilterTo(cmd *cobra.Command) {
 	cmd.Flags().StringArrayVar(&r.filter, "filter", nil,
-		"`POINTER=VALUE` that a payload must have, such as '/data/currency=eur'; repeat it for other values or fields; \"\" is all")
+		"`POINTER=VALUE` that a payload must have, such as '/data/currency=eur', or header:NAME=VALUE; "+
+			"repeat it for other values or fields; \"\" is all")
 }
 
 func (r *routingFlags) addOrderTo(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&r.orderBy, "order-by", "",
-		"JSON `pointer` to a field, such as /customer/id; events with one value there keep their order; \"\" is the default")
+		"JSON `pointer` to a field, such as /customer/id, or header:NAME; events with one value there keep their order; "+
+			"\"\" is the default")
 }
 
 // read copies the values of the flags that the user gave into the settings `to`.
@@ -38,10 +40,12 @@ func (r *routingFlags) read(cmd *cobra.Command, to *types.SourceSettings) error 
 	to.Filter = map[string][]string{}
 	for _, text := range r.filter {
 		pointer, value, found := strings.Cut(text, "=")
+		namesField := strings.HasPrefix(pointer, "/") || strings.HasPrefix(pointer, "header:")
 		switch {
 		case text == "":
-		case !found || !strings.HasPrefix(pointer, "/"):
-			return cli.UsageErrorf("--filter: %q is not a JSON pointer, = and a value, such as /data/currency=eur", cli.Shorten(text))
+		case !found || !namesField:
+			return cli.UsageErrorf("--filter: %q is not a JSON pointer, = and a value, such as /data/currency=eur, nor header:NAME=VALUE",
+				cli.Shorten(text))
 		default:
 			to.Filter[pointer] = append(to.Filter[pointer], value)
 		}

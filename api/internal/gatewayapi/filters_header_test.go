@@ -1,0 +1,84 @@
+package gatewayapi_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+func postOfShop(t *testing.T, g *apitest.Gateway, id, shop string) {
+	t.Helper()
+	w := g.Post(t, apitest.StripeRoute, apitest.StripeEvent(id, "invoice.paid"), "X-Shop: "+shop, "X-Customer-Email: ann@example.com")
+	apitest.WantBody(t, w, 200, apitest.AcceptedReceipt)
+}
+
+func TestFilterAndOrderNameAHeader(t *testing.T) {
+	t.Parallel()
+	g := newFannedGateway(t)
+	raiseTo(g, fsm.Level9)
+	g.Node.Apply(fsm.UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: fsm.PayloadReplayWindow})
+	apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"orderBy":"header:X-Shop"}`)
+	apitest.Ask[types.Destination](t, g, "PATCH", filteredBilling, `{"filter":{"header:x-shop":["a.*"]}}`)
+	postOfShop(t, g, "one", "a.example")
+	postOfShop(t, g, "two", "b.example")
+	postOfShop(t, g, "three", "a.example")
+	wantRoutes(t, g, "one>billing two>* three>billing")
+	if e := g.Events(); e[0].OrderKey == 0 || e[0].OrderKey != e[2].OrderKey || e[0].OrderKey == e[1].OrderKey {
+		t.Errorf("the order keys are %d, %d and %d, want one for each shop", e[0].OrderKey, e[1].OrderKey, e[2].OrderKey)
+	}
+
+	apitest.Ask[types.Destination](t, g, "PATCH", filteredBilling, `{"filter":{"header:X-Shop":["b.*"],"header:X-Absent":["null"]}}`)
+	apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"status":"unmatched"}`)
+	wantRoutes(t, g, "one>billing two>billing three>billing")
+}
+
+func TestSearchNamesAHeader(t *testing.T) {
+	t.Parallel()
+	g := apitest.NewGateway(t, nil)
+	raiseTo(g, fsm.Level9)
+	postOfShop(t, g, "one", "a.example")
+	postOfShop(t, g, "two", "b.example")
+	for query, want := range map[string]string{
+		"a.example&header=x-shop":      "one",
+		".example&header=X-Shop":       "two one",
+		"a.example":                    "",
+		"invoice&header=X-Shop":        "",
+		"ann@&header=X-Customer-Email": "",
+		"v1=&header=Stripe-Signature":  "",
+	} {
+		var ids []string
+		for _, e := range apitest.Ask[types.FoundEvents](t, g, "GET", "/v1/event-search?payloadContains="+strings.Replace(query, "v1=", "v1%3D", 1), "").Events {
+			ids = append(ids, e.ID)
+		}
+		wantEqual(t, query, strings.Join(ids, " "), want)
+	}
+}
+
+func TestUnusableHeaderIsRefused(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		level              uint32
+		method, path, body string
+		kind               *problem.Kind
+		word               string
+	}{
+		{fsm.Level8, "PATCH", fannedSource, `{"orderBy":"header:X-Shop"}`, problem.UpgradePending, "level 9"},
+		{fsm.Level8, "PATCH", filteredBilling, `{"filter":{"header:X-Shop":["a"]}}`, problem.UpgradePending, "level 9"},
+		{fsm.Level8, "GET", "/v1/event-search?payloadContains=a&header=X-Shop", "", problem.UpgradePending, "level 9"},
+		{fsm.Level9, "PATCH", fannedSource, `{"orderBy":"header:"}`, problem.InvalidField, "names no header"},
+		{fsm.Level9, "PATCH", fannedSource, `{"orderBy":"X-Shop"}`, problem.InvalidField, "header:X-"},
+		{fsm.Level9, "PATCH", filteredBilling, `{"filter":{"header:authorization":["a"]}}`, problem.InvalidField, "never stored"},
+		{fsm.Level9, "GET", "/v1/event-search?payloadContains=a&header=a+b", "", problem.InvalidField, "names no header"},
+	} {
+		g := newFannedGateway(t)
+		raiseTo(g, c.level)
+		w := apitest.Call(t, g.Server, c.method, c.path, c.body, apitest.AsTenant(g.Key))
+		if doc := apitest.WantProblem(t, w, c.kind); !strings.Contains(doc, c.word) {
+			t.Errorf("%s %s: the problem is %s, want %q in it", c.path, c.body, doc, c.word)
+		}
+	}
+}
