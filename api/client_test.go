@@ -26,7 +26,7 @@ func TestClient(t *testing.T) {
 	n, key := fakenode.New(t, "n1")
 	n.BackupParts = []string{"a backup"}
 	s := apitest.NewSourceServer(t, n)
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
+	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
 	unused := map[string]bool{}
 	for _, rt := range s.Routes() {
 		if (rt.Role == pipeline.RoleTenant || rt.Role == pipeline.RoleAdmin) && !rt.Ingress {
@@ -182,6 +182,12 @@ func useSourcesAndEvents(t *testing.T, c *goclient.Client) {
 	}
 	apitest.Must[types.DestinationList](t)(c.Destinations(ctx, made.ID))
 	apitest.Must[types.Done](t)(c.DeleteDestination(ctx, made.ID, "crm"))
+	apitest.Must[types.Destination](t)(c.CreateDestination(ctx, made.ID, types.NewDestination{
+		Name: "listen_a", DestinationSettings: types.DestinationSettings{CallbackURL: new("listener")},
+	}))
+	apitest.Must[types.TestEvent](t)(c.TestDestination(ctx, made.ID, "listen_a", types.TestPayload{Body: "eyJpZCI6ImV2dF8xIiwidHlwZSI6IngifQ=="}))
+	apitest.Must[types.NextAttempt](t)(c.Listen(ctx, made.ID, "listen_a", types.Listening{Last: true}))
+	apitest.Must[types.Done](t)(c.DeleteDestination(ctx, made.ID, "listen_a"))
 
 	apitest.Must[types.ProviderList](t)(c.Providers(ctx))
 	apitest.Must[types.TestEvent](t)(c.TestSource(ctx, made.ID))

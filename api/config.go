@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/backoffice"
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/api/internal/gatewayapi"
+	"github.com/syllecta/syllecta/api/internal/listeners"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
@@ -114,6 +115,8 @@ type Config struct {
 	// SendAgain sends due events of a paused destination ahead of its other events. It has an effect only while this node is the
 	// leader. It may be called by several goroutines at a time.
 	SendAgain func(fsm.SourceID, []fsm.EventID)
+	// Listeners passes attempts to listeners; see delivery.Worker.Listeners. With nil, listeners are refused.
+	Listeners *listeners.Hub
 
 	// PublicURL is the address that people and providers use: a scheme and a host. With nil, each request's own address is
 	// used.
@@ -250,5 +253,6 @@ func (c Config) ofGateway() gatewayapi.Config {
 		Destination:   c.Destination,
 		Resume:        c.Resume,
 		SendAgain:     c.SendAgain,
+		Listeners:     c.Listeners,
 	}
 }

@@ -172,6 +172,12 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 	apitest.Call(t, s, "PATCH", "/v1/admin/tenants/shop", `{"status":"suspended"}`, apitest.AsAdmin)
 	send("DELETE", "/v1/admin/tenants/shop", "")
 
+	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
+	laptop := source + "/destinations/laptop"
+	apitest.Call(t, s, "POST", source+"/destinations", `{"name":"laptop","callbackUrl":"listener"}`, apitest.AsTenant(key))
+	send("POST", laptop+"/test", `{"body":"eyJpZCI6ImV2dF8xIiwidHlwZSI6Imludm9pY2UucGFpZCJ9"}`)
+	send("POST", laptop+"/listen", `{"response":{"attemptId":"QWJ3XK5R7HZM2VDN6TPLC4YBFG","status":204},"last":true}`)
+
 	send("GET", "/v1/admin/warnings", "")
 	send("GET", "/v1/admin/rates", "")
 	send("GET", "/v1/admin/cluster", "")

@@ -123,6 +123,13 @@ func atLevel8(tb testing.TB) *journal {
 func atLevel9(tb testing.TB) *journal {
 	j := atLevel8(tb)
 	j.apply(0, toLevel9)
+	temporary := aTemporary("laptop")
+	temporary.Source.Parent, temporary.Source.ResignSecret = "src_7", []byte("sealed")
+	j.must(temporary)
+	j.send(j.m.directory.Source(1, "src_7").ID, 9)
+	if copies := j.eventsWhere(true); len(copies) != 1 {
+		tb.Fatalf("the temporary destination has the events %+v", copies)
+	}
 	return j
 }
 

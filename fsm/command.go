@@ -145,7 +145,7 @@ func init() {
 		TypeDeletePlan:   {decode: decodeDeletePlan, byActor: true},
 
 		TypePutDataKey:   {decode: decodePutDataKey, byActor: true},
-		TypePutSource:    {decode: decodePutSource, byActor: true, later: versions{Level5, Level6}},
+		TypePutSource:    {decode: decodePutSource, byActor: true, later: versions{Level5, Level6, Level9}},
 		TypeDeleteSource: {decode: decodeDeleteSource, byActor: true, erases: true},
 
 		TypeUseLink:    {decode: decodeUseLink, byActor: true},
@@ -158,7 +158,7 @@ func init() {
 		TypeRecordUsage: {decode: decodeRecordUsage},
 		TypeAudited:     {decode: decodeAudited},
 
-		TypeAcceptEvent:   {decode: decodeAcceptEvent, later: versions{Level5, Level6, Level7, Level8}},
+		TypeAcceptEvent:   {decode: decodeAcceptEvent, later: versions{Level5, Level6, Level7, Level8, Level9}},
 		TypeReportAttempt: {decode: decodeReportAttempt, later: versions{Level7}},
 		TypeReplayEvents:  {decode: decodeReplayEvents, byActor: true, later: versions{Level6, Level7}},
 		TypeIgnoreEvents:  {decode: decodeIgnoreEvents, byActor: true},

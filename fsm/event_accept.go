@@ -32,6 +32,9 @@ type AcceptEvent struct {
 	Filters uint64
 	// APIVersion is the provider's version of the payload, or "". It must satisfy ValidAPIVersion, and needs Level8.
 	APIVersion string
+	// To is the only destination that gets the event, whatever its patterns and its filter, or 0. It needs Level9, and excludes
+	// APIVersion.
+	To SourceID
 }
 
 func (AcceptEvent) commandType() CommandType { return TypeAcceptEvent }
@@ -56,6 +59,9 @@ func (c AcceptEvent) appendPayload(b []byte) []byte {
 		b = appendString(b, c.Former.ID)
 		b = appendString(b, c.Former.Distinction)
 		b = appendRefused(b, c.Refused)
+	}
+	if c.RequiredLevel() >= Level9 {
+		return binary.AppendUvarint(binary.AppendUvarint(b, c.Filters), uint64(c.To))
 	}
 	if c.RequiredLevel() >= Level8 {
 		return appendString(binary.AppendUvarint(b, c.Filters), c.APIVersion)
@@ -85,13 +91,19 @@ func decodeAcceptEvent(d *decoder) Command {
 		c.Former = FormerID{d.string(0, MaxKeyBytes, "former id"), d.string(0, MaxDistinctionBytes, "former distinction")}
 		c.Refused = d.refused()
 	}
-	if d.version >= Level8 {
+	switch {
+	case d.version >= Level9:
+		c.Filters = d.uvarint("filters")
+		if c.To = d.sourceID(); c.To == 0 {
+			d.fail("no field for this version")
+		}
+	case d.version >= Level8:
 		c.Filters = d.uvarint("filters")
 		c.APIVersion = d.string(1, MaxAPIVersionBytes, "API version")
 		if !ValidAPIVersion(c.APIVersion) {
 			d.fail("API version")
 		}
-	} else {
+	default:
 		c.Filters = d.filterVersion()
 	}
 
@@ -123,6 +135,15 @@ func (c AcceptEvent) apply(m *Machine) Result {
 		return Result{Outcome: Conflict}
 	}
 
+	if c.To != 0 {
+		switch to := d.SourceByID(c.To); {
+		case to == nil || to.OriginID() != source.PublicID || to.Tenant != c.Tenant:
+			return Result{Outcome: NotFound}
+		case to.Temporary():
+			return Result{Outcome: EventAccepted, Event: m.keepTemporary(c, to)}
+		}
+	}
+
 	f := m.findMissing(&c, source)
 	limit := d.PlanOf(t).MonthlyEvents
 	// If a destination got this webhook before, the plan's monthly limit has already allowed it, and does not apply again.
@@ -151,6 +172,9 @@ func (c AcceptEvent) apply(m *Machine) Result {
 	if !f.known {
 		m.count(c.Tenant, MeterEvents, 1)
 		m.warnOfEvents(t)
+	}
+	if isForAll := c.To == 0 && !t.Suspended && !beyondPlan; isForAll && !f.known {
+		m.copyToTemporaries(&c, source)
 	}
 	for _, s := range served {
 		m.warnOfQuota(t, s)

@@ -46,6 +46,9 @@ const proposerRetryMs = 10 * 60_000
 
 // RequiredLevel is the feature level that the command needs.
 func (c AcceptEvent) RequiredLevel() uint32 {
+	if c.To != 0 {
+		return Level9
+	}
 	if c.APIVersion != "" {
 		return Level8
 	}

@@ -111,6 +111,9 @@ type missingEvent struct {
 // webhook earlier, before its patterns for event types were changed.
 func (m *Machine) findMissing(c *AcceptEvent, source *Source) (f fanOut) {
 	f.takers = m.takers(source, c.kind(), c.Refused)
+	if c.To != 0 {
+		f.takers = []*Source{m.directory.SourceByID(c.To)}
+	}
 	for _, s := range m.directory.Destinations(source) {
 		m.checkDestination(&f, c, s)
 	}

@@ -19,7 +19,7 @@ type SourceRoom struct {
 // source. Several calls may run at once.
 func (m *Machine) SourceRoom(id SourceID, nowMs int64) (room SourceRoom, ok bool) {
 	s := m.directory.SourceByID(id)
-	if s == nil || !m.directory.HasLevel(Level5) {
+	if s == nil || s.Temporary() || !m.directory.HasLevel(Level5) {
 		return room, false
 	}
 

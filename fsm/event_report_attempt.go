@@ -130,9 +130,11 @@ func (c ReportAttempt) apply(m *Machine) Result {
 	}
 	m.events.put(&e, old)
 
-	if c.Result == DeliverySucceeded {
+	switch {
+	case e.Temporary():
+	case c.Result == DeliverySucceeded:
 		m.count(c.Tenant, MeterDeliveries, 1)
-	} else {
+	default:
 		m.count(c.Tenant, MeterDeliveryFailures, 1)
 	}
 	if warning != "" {

@@ -108,6 +108,9 @@ func queueKeys(e *Event) [][]byte {
 	if e == nil {
 		return nil
 	}
+	if e.Temporary() {
+		return temporaryQueueKeys(e)
+	}
 	key := func(id queueID, numbers ...uint64) []byte { return appendRef(id.key(numbers...), e) }
 	if e.Status == EventQueued {
 		return [][]byte{key(queueOf(kindDue, e.Source), uint64(e.NextAtMs))}

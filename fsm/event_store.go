@@ -194,6 +194,10 @@ func (s *eventStore) requeue(e, old *Event) {
 
 // addToTotals adds an event to all counts in memory, or with sign -1 subtracts it.
 func (s *eventStore) addToTotals(e *Event, sign int) {
+	if e.Temporary() {
+		s.addTemporaryToTotals(e, int64(sign))
+		return
+	}
 	s.countArrival(e, int64(sign))
 	s.byStatus[e.Status] += sign
 	t := s.tenants[e.Tenant]
@@ -289,10 +293,12 @@ func (s *eventStore) due(d *Directory, nowMs int64, most func(SourceID) int) (fo
 	return found
 }
 
-// nextDueMs returns the earliest time at which a queued event is due. It skips the sources whose deliveries are stopped.
+// nextDueMs returns the earliest time at which a queued event is due. It skips the sources whose deliveries are stopped, and
+// temporary destinations.
 func (s *eventStore) nextDueMs(d *Directory) (dueMs int64, ok bool) {
 	s.queues.eachOfKind(kindDue, func(q *rowQueue) {
-		if atMs := int64(numberIn(q.first())); d.delivers(SourceID(q.id)) && (!ok || atMs < dueMs) {
+		counts := d.delivers(SourceID(q.id)) && !d.SourceByID(SourceID(q.id)).Temporary()
+		if atMs := int64(numberIn(q.first())); counts && (!ok || atMs < dueMs) {
 			dueMs = atMs
 			ok = true
 		}

@@ -70,7 +70,9 @@ func (m *Machine) sweepEvents(limit int) {
 			next.Expiring = true
 			next.SweepAtMs = m.clockMs + m.directory.afterWarningMs(e)
 			m.events.put(&next, e)
-			m.warnOfExpiry(&next)
+			if !e.Temporary() {
+				m.warnOfExpiry(&next)
+			}
 		case e.Form == PayloadNone:
 			m.removeEvent(e)
 		default:

@@ -20,12 +20,13 @@ func (m *Machine) warnOfFailure(e *Event, kind string, a *Attempt) {
 }
 
 // warnsOfFailures reports whether a failed attempt to deliver the event e may cause a warning. Warnings are themselves
-// delivered as events, through a source of OwnProvider. There is no warning in two cases:
+// delivered as events, through a source of OwnProvider. There is no warning in three cases:
 //
+//   - e belongs to a temporary destination.
 //   - e is itself a warning. The delivery of a further warning would fail, too.
 //   - The tenant has no such source. Its lists of events already show the failure.
 func (d *Directory) warnsOfFailures(e *Event) bool {
-	return e.Provider != OwnProvider && d.SourceNamed(e.Tenant, OwnProvider, DefaultSourceName) != nil
+	return !e.Temporary() && e.Provider != OwnProvider && d.SourceNamed(e.Tenant, OwnProvider, DefaultSourceName) != nil
 }
 
 func failureFields(e *Event, a *Attempt) string {

@@ -1,5 +1,7 @@
 package fsm
 
+import "slices"
+
 // MaxEntryWork limits the total [Directory.ExtraWork] of the commands that a proposer puts into one log entry. The limit
 // exists because all claims wait while an entry is applied. The ExtraWork of a single command never exceeds MaxEntryWork.
 const MaxEntryWork = 512
@@ -21,7 +23,7 @@ func (d *Directory) ExtraWork(cmd Command) int {
 		if source == nil {
 			return 0
 		}
-		further := d.further[source.ID]
+		further := slices.Concat(d.further[source.ID], d.TemporaryDestinations(source))
 		bytes := source.patternBytes()
 		for _, s := range further {
 			bytes += s.patternBytes()

@@ -219,8 +219,11 @@ func dumpAudit(m *Machine) (lines []string) {
 // dumpEvents writes out sources and events.
 func dumpEvents(m *Machine) (lines []string) {
 	for _, t := range m.Directory().Tenants() {
-		for _, s := range m.Directory().Sources(t.ID) {
+		for _, s := range m.Directory().allSources(t.ID) {
 			lines = append(lines, fmt.Sprintf("source %x", appendSource(nil, s)))
+			if len(s.ResignSecret) > 0 {
+				lines = append(lines, fmt.Sprintf("source %d signs afresh with %x", s.ID, s.ResignSecret))
+			}
 			if s.needsLevel6() {
 				lines = append(lines, fmt.Sprintf("source at level 6 %x", appendLevel6Source(nil, s)))
 			}

@@ -40,6 +40,8 @@ type Directory struct {
 	// further maps a source to its destinations other than the first, in order of creation. A source with only one
 	// destination has no entry.
 	further map[SourceID][]*Source
+	// temporary has the temporary destinations in order of creation. They are in neither sourcesByTenant nor `further`.
+	temporary map[TenantID][]*Source
 }
 
 func newDirectory() *Directory {
@@ -53,6 +55,7 @@ func newDirectory() *Directory {
 		sources:         make(map[SourceID]*Source),
 		sourcesByTenant: make(map[TenantID][]*Source),
 		further:         make(map[SourceID][]*Source),
+		temporary:       make(map[TenantID][]*Source),
 	}
 }
 
@@ -84,5 +87,6 @@ func (d *Directory) clone() *Directory {
 		sources:         maps.Clone(d.sources),
 		sourcesByTenant: maps.Clone(d.sourcesByTenant),
 		further:         maps.Clone(d.further),
+		temporary:       maps.Clone(d.temporary),
 	}
 }

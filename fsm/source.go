@@ -94,6 +94,9 @@ type Source struct {
 	// OrderBy is a JSON Pointer to the order key in a payload, 0…MaxPointerBytes. Events with the same order key get their
 	// first delivery attempts in order. It needs Level6.
 	OrderBy string
+	// ResignSecret is the encrypted secret with which each attempt is signed in the provider's format, 0…MaxSealedSecretBytes. It
+	// needs Level9.
+	ResignSecret []byte
 
 	CreatedAtMs int64
 	UpdatedAtMs int64
@@ -118,12 +121,29 @@ type SourceSecret struct {
 	CreatedAtMs int64  // assigned by the machine to new secrets
 }
 
-// Sources returns a tenant's sources and their further destinations in order of creation. The caller must not change the slice.
+// Sources returns a tenant's sources and their further destinations in order of creation, without temporary ones. The caller must
+// not change the slice.
 func (d *Directory) Sources(id TenantID) []*Source { return d.sourcesByTenant[id] }
+
+// allSources is like Sources, with the temporary destinations at the end.
+func (d *Directory) allSources(id TenantID) []*Source {
+	if len(d.temporary[id]) == 0 {
+		return d.sourcesByTenant[id]
+	}
+	return slices.Concat(d.sourcesByTenant[id], d.temporary[id])
+}
+
+// listsOf returns the map that lists s among the sources of its tenant.
+func (d *Directory) listsOf(s *Source) map[TenantID][]*Source {
+	if s.Temporary() {
+		return d.temporary
+	}
+	return d.sourcesByTenant
+}
 
 // Source returns a tenant's source or further destination by its public id, or nil.
 func (d *Directory) Source(tenant TenantID, publicID string) *Source {
-	for _, s := range d.sourcesByTenant[tenant] {
+	for _, s := range d.allSources(tenant) {
 		if s.PublicID == publicID {
 			return s
 		}
@@ -147,13 +167,13 @@ func (d *Directory) SourceByID(id SourceID) *Source { return d.sources[id] }
 // setSource adds or replaces a source. The directory must not be visible to readers yet.
 func (d *Directory) setSource(s *Source) {
 	d.sources[s.ID] = s
-	list := slices.Clone(d.sourcesByTenant[s.Tenant])
+	list := slices.Clone(d.listsOf(s)[s.Tenant])
 	if at := slices.IndexFunc(list, func(other *Source) bool { return other.ID == s.ID }); at >= 0 {
 		list[at] = s
 	} else {
 		list = append(list, s)
 	}
-	d.sourcesByTenant[s.Tenant] = list
+	d.listsOf(s)[s.Tenant] = list
 	if s.Parent != "" {
 		d.indexDestinations(s)
 	}
@@ -163,13 +183,13 @@ func (d *Directory) setSource(s *Source) {
 func (m *Machine) removeSource(s *Source) {
 	d := m.directory.clone()
 	gone := m.directory.Destinations(s)
-	d.sourcesByTenant[s.Tenant] = slices.DeleteFunc(slices.Clone(d.sourcesByTenant[s.Tenant]),
+	d.listsOf(s)[s.Tenant] = slices.DeleteFunc(slices.Clone(d.listsOf(s)[s.Tenant]),
 		func(other *Source) bool { return slices.Contains(gone, other) })
 	d.indexDestinations(s)
 	for _, one := range gone {
 		m.dropSource(d, one)
 	}
-	if old := d.Source(s.Tenant, s.Parent); old != nil && d.HasLevel(Level7) {
+	if old := d.Source(s.Tenant, s.Parent); old != nil && d.HasLevel(Level7) && !s.Temporary() {
 		parent := *old
 		parent.removed = appendNewest(old.removed, s.ID, MaxDestinations)
 		d.setSource(&parent)
@@ -331,6 +351,11 @@ func (d *decoder) givenSource() Source {
 // needsLevel6 reports whether a source has any of the fields that appendLevel6Source encodes.
 func (s *Source) needsLevel6() bool { return s.Dedupe != DedupeUnset || s.hasRouting() }
 
+// needsLevel9 reports whether a source uses anything that Level9 adds.
+func (s *Source) needsLevel9() bool {
+	return len(s.ResignSecret) > 0 || s.CallbackURL == ListenerURL || s.Temporary()
+}
+
 // appendLevel6Source encodes the fields that Level6 adds to a source.
 func appendLevel6Source(b []byte, s *Source) []byte {
 	return appendSourceRouting(append(b, byte(s.Dedupe)), s)
@@ -378,6 +403,7 @@ func sourceFields(d *Directory, s *Source) []field {
 		{"maxConcurrency", strconv.FormatInt(s.MaxConcurrency, 10)},
 		{"maxPerSecond", strconv.FormatInt(s.MaxPerSecond, 10)},
 		{"dedupe", s.Dedupe.String()},
+		{"resignSecret", sealedText(s.ResignSecret)},
 	}
 	return slices.Concat(fields, destinationFields(s), routingFields(s))
 }
@@ -393,7 +419,7 @@ func urlText(url string) string {
 
 func (s *Snapshot) writeSources(w *snapshot.Writer) error {
 	for _, t := range s.directory.tenants {
-		for _, source := range s.directory.sourcesByTenant[t.ID] {
+		for _, source := range s.directory.allSources(t.ID) {
 			if err := w.Append(s.encodeSource(source)); err != nil {
 				return err
 			}
@@ -417,6 +443,9 @@ func (s *Snapshot) encodeSource(source *Source) []byte {
 			b = binary.AppendUvarint(b, uint64(id))
 		}
 	}
+	if s.directory.HasLevel(Level9) {
+		b = appendString(b, source.ResignSecret)
+	}
 	return b
 }
 
@@ -432,6 +461,9 @@ func (s *sectionReader) readSource(d *decoder) error {
 		for range d.length(MaxDestinations, "removed destinations") {
 			x.removed = append(x.removed, d.sourceID())
 		}
+	}
+	if d.version >= Level9 {
+		x.ResignSecret = d.kept(0, MaxSealedSecretBytes, "resign secret")
 	}
 	if err := d.finish(); err != nil {
 		return err

@@ -27,7 +27,7 @@ func (c DeleteSource) apply(m *Machine) Result {
 	if s == nil {
 		return Result{Outcome: NotFound}
 	}
-	var waiting int64
+	waiting := int64(len(d.TemporaryDestinations(s))) // the proposer removes these first
 	for _, one := range d.Destinations(s) {
 		waiting += m.events.waiting(one.ID)
 	}

@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"encoding/binary"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -31,7 +32,8 @@ func (s *Source) DestinationName() string { return cmp.Or(s.Destination, Default
 // itself. Payloads are encrypted for that source.
 func (s *Source) OriginID() string { return cmp.Or(s.Parent, s.PublicID) }
 
-// Destinations returns the destinations of a source in order of creation, so the source itself comes first.
+// Destinations returns the destinations of a source in order of creation, so the source itself comes first. It leaves out
+// temporary destinations.
 func (d *Directory) Destinations(source *Source) []*Source {
 	further := d.further[source.ID]
 	all := make([]*Source, 0, 1+len(further))
@@ -75,6 +77,8 @@ func (d *Directory) refuseDestination(s *Source) Result {
 	switch parent := d.Source(s.Tenant, s.Parent); {
 	case parent == nil || parent.Parent != "":
 		return Result{Outcome: NotFound}
+	case s.Temporary():
+		return d.refuseTemporary(s, parent)
 	case parent.Provider == OwnProvider || d.Destination(parent, s.Destination) != nil:
 		return Result{Outcome: Conflict}
 	case len(d.Destinations(parent)) >= MaxDestinations:
@@ -94,7 +98,7 @@ func (s *Source) inherit(parent *Source) {
 // passOn copies the inherited fields of a changed source to its further destinations. If the parameter `all` is true, it
 // also disables or enables these destinations together with the source.
 func (m *Machine) passOn(d *Directory, source *Source, all bool) {
-	for _, old := range d.Destinations(source)[1:] {
+	for _, old := range slices.Concat(d.Destinations(source)[1:], d.TemporaryDestinations(source)) {
 		s := *old
 		s.inherit(source)
 		if all && s.Disabled != source.Disabled {

@@ -6,7 +6,8 @@ import "strconv"
 // source's first destination.
 //
 // One command marks up to MaxEventsPerCommand of these events as ignored, and removes the destination if no undelivered
-// events remain. If some remain, the outcome is EventsChanged, and the caller proposes the command again.
+// events remain. If some remain, the outcome is EventsChanged, and the caller proposes the command again. The events of a
+// temporary destination are removed instead, whatever their status.
 type ForceDelete DeleteSource
 
 func (ForceDelete) commandType() CommandType { return TypeForceDelete }
@@ -22,6 +23,9 @@ func (c ForceDelete) apply(m *Machine) Result {
 	s := m.directory.Source(c.Tenant, c.PublicID)
 	if s == nil || s.Parent == "" {
 		return Result{Outcome: NotFound}
+	}
+	if s.Temporary() {
+		return m.removeTemporary(s)
 	}
 	r := m.ignore(c.Tenant, m.events.firstWaiting(s.ID, MaxEventsPerCommand))
 	if m.events.waiting(s.ID) == 0 {

@@ -28,6 +28,9 @@ func (PutSource) commandType() CommandType { return TypePutSource }
 
 // RequiredLevel is the feature level that the command needs.
 func (c PutSource) RequiredLevel() uint32 {
+	if c.Source.needsLevel9() {
+		return Level9
+	}
 	if c.Source.needsLevel6() {
 		return Level6
 	}
@@ -47,6 +50,9 @@ func (c PutSource) appendPayload(b []byte) []byte {
 	if c.RequiredLevel() >= Level6 {
 		b = appendLevel6Source(b, &c.Source)
 	}
+	if c.RequiredLevel() >= Level9 {
+		b = appendString(b, c.Source.ResignSecret)
+	}
 	return b
 }
 
@@ -63,12 +69,16 @@ func decodePutSource(d *decoder) Command {
 	if d.version >= Level6 {
 		d.level6Source(&c.Source)
 	}
+	if d.version >= Level9 {
+		c.Source.ResignSecret = d.kept(0, MaxSealedSecretBytes, "resign secret")
+	}
 
 	// A command must not be written in a later version than its fields need.
 	level := c.RequiredLevel()
 	needlessLevel5 := d.version >= Level5 && level < Level5
 	needlessLevel6 := d.version >= Level6 && level < Level6
-	if needlessLevel5 || needlessLevel6 {
+	wrongForLevel9 := (d.version >= Level9) != (level >= Level9)
+	if needlessLevel5 || needlessLevel6 || wrongForLevel9 {
 		d.fail("no field for this version")
 	}
 	return c

@@ -49,11 +49,12 @@ func (c DeleteTenant) apply(m *Machine) Result {
 		delete(d.keys, k.Hash)
 	}
 	delete(d.keysByTenant, t.ID)
-	for _, s := range d.sourcesByTenant[t.ID] {
+	for _, s := range d.allSources(t.ID) {
 		delete(d.further, s.ID)
 		m.dropSource(d, s)
 	}
 	delete(d.sourcesByTenant, t.ID)
+	delete(d.temporary, t.ID)
 	d.usedLinks = slices.DeleteFunc(slices.Clone(d.usedLinks), func(l usedLink) bool { return l.tenant == t.ID })
 	d.sessions = slices.DeleteFunc(slices.Clone(d.sessions), func(list []keptSession) bool { return list[0].Tenant == t.ID })
 	m.directory = d

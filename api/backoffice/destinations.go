@@ -20,11 +20,14 @@ const (
 	// ownProvider is the provider of the events that the cluster creates itself. This provider's source has one destination,
 	// which gets all of those events.
 	ownProvider = "syllecta"
+	// listenerURL is the callbackUrl of a destination that is made for listeners.
+	listenerURL = "listener"
 )
 
 // openDestination presents a destination as an openSource, so that it shares the states, forms and actions of a source.
 func (v *visit) openDestination(source *openSource, d *types.Destination) *openSource {
 	o := v.openSource(d.AsSource(), source.providers)
+	o.Raw = source.Raw
 	o.Destination = d.Name
 	o.Title = destinationName(source.Title, d.Name)
 	o.Path = source.Path + destinationPath(d.Name)
@@ -144,6 +147,9 @@ func destinationPath(name string) string {
 func (s *openSource) Removable() bool {
 	return s.Destination != "" && s.Destination != firstDestination
 }
+
+// ForListeners reports whether listeners fetch the destination's attempts.
+func (s *openSource) ForListeners() bool { return s.CallbackURL == listenerURL }
 
 // Patterns returns the event types as people type them.
 func (s *openSource) Patterns() string { return strings.Join(s.EventTypes, ", ") }

@@ -33,6 +33,8 @@ var sourceActions = map[string]func(*visit, *openSource) *sourceAction{
 	"chargeback":      simulateChargeback,
 	"add-destination": addDestination,
 	"remove-headers":  removeHeaders,
+	"resign":          setResignSecret,
+	"remove-resign":   removeResignSecret,
 }
 
 // actOnSource shows an action's question on GET, and performs the action on POST. If the API refuses, it shows the
@@ -158,7 +160,9 @@ func changeDestination(v *visit, s *openSource) *sourceAction {
 
 // destinationInputs are the fields that add or change a destination.
 func (s *openSource) destinationInputs() []input {
-	inputs := []input{{Name: "callbackUrl", Label: "Destination", Type: "url", Value: s.CallbackURL, Required: true}}
+	inputs := []input{
+		{Name: "callbackUrl", Label: "Destination", Hint: "a URL, or the word listener", Value: s.CallbackURL, Required: true},
+	}
 	if s.Provider != ownProvider {
 		inputs = append(inputs,
 			input{Name: "eventTypes", Label: "Event types", Value: s.Patterns(),

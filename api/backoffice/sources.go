@@ -153,6 +153,8 @@ func (v *visit) sourceRow(s *types.Source, height int) sourceRow {
 	row := sourceRow{Source: s, Title: sourceName(s.Provider, s.Name), Path: v.Path("sources", s.ID), Delivered: "–"}
 	if n := len(s.Destinations); n > 0 {
 		row.To = words.Number(int64(n)) + " destinations"
+	} else if s.CallbackURL == listenerURL {
+		row.To = s.Delivery.ListenerText()
 	} else if to, err := url.Parse(s.CallbackURL); err == nil {
 		row.To = to.Host + to.Path
 	}
@@ -265,6 +267,9 @@ func (v *visit) sourceState(s *types.Source) (_ state, says, note string) {
 
 	case s.CallbackURL == "" && len(s.Destinations) == 0:
 		return state{"warn", "skip", "No destination"}, "Its events are kept, and not delivered.", ""
+
+	case s.CallbackURL == listenerURL && len(s.Destinations) == 0 && !s.Delivery.ListenerConnected:
+		return state{"warn", "warn", "No listener"}, "No listener is connected, so nothing is delivered.", ""
 
 	case s.Delivery.LastFailure != nil:
 		failingFor := types.Roughly(max(0, v.b.cfg.Now().Sub(s.Delivery.FailingSince.Time)))

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/syllecta/syllecta/api/types"
 )
@@ -48,4 +49,21 @@ func (c *Client) ForceDeleteDestination(ctx context.Context, sourceID, name stri
 // response.
 func (c *Client) RollDestinationSecret(ctx context.Context, sourceID, name string, how types.SigningSecretRoll) (*types.Destination, error) {
 	return change[types.Destination](ctx, c, http.MethodPost, c.destinationPath(sourceID, name)+"/signing-secret", how)
+}
+
+// TestDestination delivers a payload of your own to one destination, as a test event.
+func (c *Client) TestDestination(ctx context.Context, sourceID, name string, payload types.TestPayload) (*types.TestEvent, error) {
+	return change[types.TestEvent](ctx, c, http.MethodPost, c.destinationPath(sourceID, name)+"/test", payload)
+}
+
+// listenerWait is how long a server holds back its response to a listener.
+const listenerWait = 25 * time.Second
+
+// Listen returns the response to a listener's last attempt, and waits up to 25 seconds for the next attempt of a destination that is
+// made for listeners. `syllecta listen` is such a listener.
+func (c *Client) Listen(ctx context.Context, sourceID, name string, in types.Listening) (*types.NextAttempt, error) {
+	return call[types.NextAttempt](ctx, c, request{
+		method: http.MethodPost, path: c.destinationPath(sourceID, name) + "/listen", in: in,
+		repeatable: true, wait: listenerWait, withWait: func(int64) any { return in },
+	})
 }

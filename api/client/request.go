@@ -166,6 +166,16 @@ func (r *request) worthRepeating(e *Error) bool {
 	}
 }
 
+func (r *request) getsLargeEvent() bool {
+	switch in := r.in.(type) {
+	case types.PayloadQuery:
+		return in.Large
+	case types.Listening:
+		return true
+	}
+	return false
+}
+
 func (r *request) isAboutRecords() bool {
 	return strings.HasPrefix(r.path, recordPath) || r.path == batchPath
 }
@@ -477,7 +487,7 @@ func (c *Client) send(ctx context.Context, r *request, to target) (*response, er
 	defer resp.Body.Close()
 
 	limit := int64(maxResponseBytes)
-	if how, ok := r.in.(types.PayloadQuery); ok && how.Large {
+	if r.getsLargeEvent() {
 		limit = maxLargeEventBytes
 	}
 	capacity := min(resp.ContentLength, limit) + bytes.MinRead // enough for ReadFrom to read a known length without growing

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/syllecta/syllecta/api/types"
 )
 
 // A frozen node accepts connections and never responds. For a while, a slow node looks the same. So the client hedges: it
@@ -103,8 +105,12 @@ func (c *Client) sendOrAskOthers(ctx context.Context, r *request, to target, at 
 	return resp, err
 }
 
-// mayHedge reports whether r may be sent to several servers at once. A request that is itself a hedge is not hedged again.
-func (r *request) mayHedge() bool { return r.repeatable && !r.stream && r.avoid == nil }
+// mayHedge reports whether r may be sent to several servers at once. A request that is itself a hedge is not hedged again. Neither
+// is a listener's request, because the losing copy could take an attempt.
+func (r *request) mayHedge() bool {
+	_, isListening := r.in.(types.Listening)
+	return r.repeatable && !r.stream && r.avoid == nil && !isListening
+}
 
 // runHedge asks the other servers until ctx ends. When one of them serves the request, runHedge stores the outcome and calls
 // cancel, which ends both ctx and the original request.

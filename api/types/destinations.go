@@ -15,6 +15,8 @@ type Destination struct {
 	Filter map[string][]string `json:"filter,omitzero"`
 	// HeaderNames are the names of the custom headers that are sent with each attempt. Their values are never shown.
 	HeaderNames []string `json:"headerNames,omitzero"`
+	// Resigns says that the destination has a resignSecret, which is never shown.
+	Resigns bool `json:"resigns,omitzero"`
 	// ClearedHeaders are the names of the custom headers that this request removed, because it changed callbackUrl to
 	// another server.
 	ClearedHeaders []string `json:"clearedHeaders,omitzero"`
@@ -55,14 +57,18 @@ type Destination struct {
 
 // DestinationList has the destinations of a source.
 type DestinationList struct {
-	// Destinations are in the order of their creation, so default is the first.
+	// Destinations are in the order of their creation, so default is the first. Temporary ones are at the end.
 	Destinations []Destination `json:"destinations"`
 }
 
 // NewDestination adds a destination to a source. It needs a callbackUrl.
 type NewDestination struct {
-	// Name tells the destinations of a source apart.
-	Name string `json:"name" required:"true" format:"slug"`
+	// Name tells the destinations of a source apart. A name that begins with listen_ makes a temporary destination, whose
+	// callbackUrl must be listener. It is removed with its events after ten minutes without a listener.
+	Name string `json:"name" required:"true" format:"destination"`
+	// SigningSecret is the prefix whsec_, followed by 24 to 64 random bytes in base64. The default is a random secret. The field
+	// needs feature level 9.
+	SigningSecret string `json:"signingSecret,omitzero" minBytes:"1" maxBytes:"2048" secret:"true"`
 	DestinationSettings
 }
 
@@ -80,7 +86,7 @@ type DestinationSettings struct {
 	_ struct{} `refuse:"dedupe is a setting of the source, for all its destinations"`
 	_ struct{} `refuse:"dedupeWindowSeconds is a setting of the source, for all its destinations"`
 
-	// CallbackURL is the URL to which the events are delivered.
+	// CallbackURL is the URL to which the events are delivered. With the word listener, listeners fetch them instead.
 	CallbackURL *string `json:"callbackUrl,omitzero" format:"url"`
 	// EventTypes are patterns such as invoice.*, which are matched against an event's type, providerRawType and fineType.
 	// The default is an empty list, which matches all types.
@@ -92,6 +98,9 @@ type DestinationSettings struct {
 	// Headers are custom headers to send with each attempt. They replace all of the destination's earlier headers, and are
 	// stored encrypted. They are removed when callbackUrl changes to another host or port, or from https to http.
 	Headers map[string]string `json:"headers,omitzero" maxItems:"20" maxBytes:"4096"`
+	// ResignSecret is a secret in the provider's format, with which each attempt of a raw source is signed afresh as the provider
+	// would sign it. It is stored encrypted, and an empty string removes it. It needs feature level 9.
+	ResignSecret *string `json:"resignSecret,omitzero" maxBytes:"2048" secret:"true"`
 	// TimeoutSeconds is how long an attempt may take. 0 restores the default of 15.
 	TimeoutSeconds *int64 `json:"timeoutSeconds,omitzero" maximum:"300"`
 	// Enabled is true by default. If it is false, the destination's events are held.

@@ -38,3 +38,11 @@ func (s *Source) DisabledDestinations() (names []string) {
 	}
 	return names
 }
+
+// ListenerText says for people whether a listener is connected, in place of the URL of a destination that is made for listeners.
+func (d *SourceDelivery) ListenerText() string {
+	if d.ListenerConnected {
+		return "listener (connected)"
+	}
+	return "listener (not connected)"
+}

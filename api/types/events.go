@@ -27,7 +27,7 @@ type EventFilter struct {
 	// Source is the name of a source.
 	Source string `json:"source,omitzero" minBytes:"1" maxBytes:"64"`
 	// Destination is the name of a destination. A source's first destination is called default.
-	Destination string `json:"destination,omitzero" format:"slug"`
+	Destination string `json:"destination,omitzero" format:"destination"`
 	// Type selects events whose type, providerRawType or fineType matches. A * stands for any characters, as in payment.*.
 	Type string `json:"type,omitzero" minBytes:"1" maxBytes:"256"`
 	// From selects the events that were received at or after this time. A date stands for the start of that day.

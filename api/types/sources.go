@@ -17,6 +17,8 @@ type Source struct {
 	Filter map[string][]string `json:"filter,omitzero"`
 	// HeaderNames are the names of the custom headers that are sent with each attempt. Their values are never shown.
 	HeaderNames []string `json:"headerNames,omitzero"`
+	// Resigns says that the destination has a resignSecret, which is never shown.
+	Resigns bool `json:"resigns,omitzero"`
 	// ClearedHeaders are the names of the custom headers that this request removed, because it changed callbackUrl to
 	// another server.
 	ClearedHeaders []string `json:"clearedHeaders,omitzero"`
@@ -25,6 +27,8 @@ type Source struct {
 	// Destinations lists all destinations, if the source has several. In that case, the delivery settings at the top level
 	// of the source describe only the first destination, and so do the fields Delivery and Room.
 	Destinations []Destination `json:"destinations,omitzero"`
+	// TemporaryDestinations are the destinations that syllecta listen has added.
+	TemporaryDestinations []Destination `json:"temporaryDestinations,omitzero"`
 	// Enabled is false if all destinations are disabled. The source then accepts events, and holds them.
 	Enabled bool `json:"enabled"`
 	// DisabledReason is why the cluster disabled the source, such as 410 Gone.
@@ -99,6 +103,8 @@ type SourceDelivery struct {
 	// Breaker is the state of the circuit breaker. It is closed until five attempts in a row have failed. It is then open
 	// while retries pause, and half_open while the next attempt tests whether the destination works again.
 	Breaker string `json:"breaker" enum:"closed,open,half_open"`
+	// ListenerConnected says that the destination is made for listeners, and that one is connected.
+	ListenerConnected bool `json:"listenerConnected,omitzero"`
 	// InFlight is the number of attempts under way.
 	InFlight int `json:"inFlight"`
 	// Queued is the number of events that wait for their delivery.
@@ -226,6 +232,9 @@ type SourceSettings struct {
 	// Headers are custom headers to send with each attempt. They replace all of the destination's earlier headers, and are
 	// stored encrypted. They are removed when callbackUrl changes to another host or port, or from https to http.
 	Headers map[string]string `json:"headers,omitzero" maxItems:"20" maxBytes:"4096"`
+	// ResignSecret is a secret in the provider's format, with which each attempt of a raw source is signed afresh as the provider
+	// would sign it. It is stored encrypted, and an empty string removes it. It needs feature level 9.
+	ResignSecret *string `json:"resignSecret,omitzero" maxBytes:"2048" secret:"true"`
 	// TimeoutSeconds is how long an attempt may take. 0 restores the default of 15.
 	TimeoutSeconds *int64 `json:"timeoutSeconds,omitzero" maximum:"300"`
 	// OrderBy is a JSON Pointer into the payload. Events with the same value at that pointer get their first attempts in the

@@ -48,7 +48,11 @@ website shows that secret.
 	pageDetails = `
 ¹ This provider also signs the URL. Behind a proxy, set the source's ` + "`notificationUrl`" + ` to the URL that the provider calls.
 
-For a sender that is not in the table and signs nothing, see [tokens and challenges](WEBHOOKS.md#tokens-and-challenges).
+For Clerk, Resend and other senders that use Svix, choose ` + "`standardwebhooks`" + `. For a sender that is not in the table and signs nothing, see
+[tokens and challenges](WEBHOOKS.md#tokens-and-challenges).
+
+Syllecta responds to the provider itself, so a reply in your service's response never reaches the provider. Telegraf answers some Telegram updates that way,
+such as a pressed button. Set ` + "`webhookReply: false`" + ` among its ` + "`telegram`" + ` options.
 
 ## A secret that looks wrong
 

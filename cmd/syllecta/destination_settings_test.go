@@ -9,6 +9,7 @@ import (
 	"net/http/cookiejar"
 	"net/url"
 	"os"
+	"path/filepath"
 	"reflect"
 	"strings"
 	"testing"
@@ -54,6 +55,11 @@ var destinationSettings = map[string]destinationSetting{
 		value: `{"X-Region":"north"}`, shown: [2]string{"headerNames", `["X-Region"]`},
 		command: "update --header X-Region:north", printed: "X-Region",
 		form: "destination", inputs: "callbackUrl=" + firstCallback + "&headers=X-Region:north", onPage: "X-Region",
+	},
+	"resignSecret": {
+		value: `"whsec_ofTheApplication"`, shown: [2]string{"resigns", "true"},
+		command: "update --resign-secret-file {secret}", printed: "made afresh",
+		form: "resign", inputs: "secret=whsec_ofTheApplication", onPage: "made afresh",
 	},
 	"timeoutSeconds": {
 		value:   "47",
@@ -181,9 +187,9 @@ func (c *settingCheck) must(err error) {
 func (c *settingCheck) newSource() *types.Source {
 	c.sources++
 	source, err := c.api.CreateSource(c.t.Context(), types.NewSource{
-		Provider:       "github",
+		Provider:       "stripe",
 		Name:           fmt.Sprint("s", c.sources),
-		SourceSettings: types.SourceSettings{CallbackURL: new(firstCallback)},
+		SourceSettings: types.SourceSettings{CallbackURL: new(firstCallback), Raw: new(true)},
 	})
 	c.must(err)
 	_, err = c.api.CreateDestination(c.t.Context(), source.ID, types.NewDestination{
@@ -311,7 +317,9 @@ func (c *settingCheck) checkCommandLine() {
 		return out
 	}
 
-	run(c.command)
+	secretFile := filepath.Join(c.t.TempDir(), "secret")
+	c.must(os.WriteFile(secretFile, []byte("whsec_ofTheApplication\n"), 0o600))
+	run(strings.ReplaceAll(c.command, "{secret}", secretFile))
 	if !c.wantStored(source, "the flags in "+folder+"source.go") {
 		return
 	}

@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -157,7 +158,8 @@ func testClusterBehindNginx(t *testing.T, binary string) {
 	thrice(func(i int) {
 		id := fmt.Sprint("n", i)
 		nodes[id] = s.command("server", "--config=syllecta.toml", "--node-id="+id, "--data-dir="+id, "--bootstrap-expect=3",
-			"--raft-multiplier=3", "--kek-file=tls/kek", "--http-cert-file=tls/"+id+"-http.pem", "--http-key-file=tls/"+id+"-http.key",
+			"--raft-multiplier=3", "--callback-allow-listeners",
+			"--kek-file=tls/kek", "--http-cert-file=tls/"+id+"-http.pem", "--http-key-file=tls/"+id+"-http.key",
 			"--node-ca-file=tls/ca.pem", "--node-cert-file=tls/"+id+".pem", "--node-key-file=tls/"+id+".key",
 			"--http-addr="+addresses[i], "--raft-addr="+addresses[3+i], "--gossip-addr="+addresses[6+i],
 			"--join="+strings.Join(addresses[3:6], ","))
@@ -244,6 +246,10 @@ func testClusterBehindNginx(t *testing.T, binary string) {
 		cli.await(t, `"healthyVoters":3`, "cluster status --json")
 	})
 
+	output(t, s.command("cluster", "release-deliveries"))
+	testListener := listenBehindNginx(t, s, admin.ForTenant("shop"))
+	thrice(func(int) { testListener() })
+
 	var leader *exec.Cmd
 	testcluster.Eventually(t, "a node knows the leader", func() bool {
 		if view, err := admin.Cluster(t.Context()); err == nil {
@@ -255,6 +261,34 @@ func testClusterBehindNginx(t *testing.T, binary string) {
 	cli.await(t, `"monthlyClaims":7`, "plan set gold --monthly-claims 7 --json")
 	for i := range 9 {
 		wantMatch(t, s.call(t, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"%d"}`, i), asShop), `^200 .*"cached":true`)
+	}
+	thrice(func(int) { testListener() })
+}
+
+// listenBehindNginx starts a listener that knows only nginx. The returned function sends it an event, and waits for that event.
+func listenBehindNginx(t *testing.T, s *site, shop *client.Client) func() {
+	var arrived sync.Map
+	service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		arrived.Store(r.Header.Get("Webhook-Id"), true)
+	}))
+	t.Cleanup(service.Close)
+	start(t, s.command("listen", "generic", "--tenant=shop", "--to="+service.URL))
+
+	return func() {
+		var sent *types.TestEvent
+		check(t, testcluster.Poll(func() error {
+			all, err := shop.Sources(t.Context(), types.SourceQuery{})
+			if err != nil || len(all.Sources[0].TemporaryDestinations) == 0 {
+				return fmt.Errorf("no temporary destination: %w", err)
+			}
+			source := all.Sources[0]
+			sent, err = shop.TestDestination(t.Context(), source.ID, source.TemporaryDestinations[0].Name, types.TestPayload{Body: "e30="})
+			return err
+		}))
+		testcluster.Eventually(t, "the listener delivers the event", func() bool {
+			_, found := arrived.Load(sent.EventID)
+			return found
+		})
 	}
 }
 

@@ -52,6 +52,7 @@ func TestNPM(t *testing.T) {
 	t.Run("signs", n.testSigns)
 	t.Run("signs any text", n.testTexts)
 	t.Run("verifies", n.testVerifies)
+	t.Run("verifies what is signed afresh", n.testResigned)
 	t.Run("verifies deliveries", n.testDeliveries)
 }
 

@@ -603,15 +603,16 @@ func (d *description) fieldOf(t reflect.Type, f reflect.StructField, request boo
 
 // formatSchemas are the schemas for the values of the tag "format".
 var formatSchemas = map[string]object{
-	"slug":       obj("type", "string", "pattern", "^[a-z0-9-]{1,64}$"),
-	"time":       obj("type", "string", "format", "date-time"),
-	"date":       obj("type", "string", "format", "date"),
-	"dateOrTime": obj("type", "string", "pattern", "^[0-9]{4}-[0-9]{2}-[0-9]{2}"),
-	"address":    obj("type", "string", "pattern", "^.+:[0-9]+$"),
-	"currency":   obj("type", "string", "pattern", "^[A-Za-z]{3}$"),
-	"url":        obj("type", "string", "format", "uri-reference"), // the format "uri" would not allow an empty string
-	"token":      obj("type", "string", "pattern", "^[0-9A-Fa-f]{32}$"),
-	"text":       obj("type", "string"),
+	"destination": obj("type", "string", "pattern", "^([a-z0-9-]{1,64}|listen_[a-z0-9-]{1,57})$"),
+	"slug":        obj("type", "string", "pattern", "^[a-z0-9-]{1,64}$"),
+	"time":        obj("type", "string", "format", "date-time"),
+	"date":        obj("type", "string", "format", "date"),
+	"dateOrTime":  obj("type", "string", "pattern", "^[0-9]{4}-[0-9]{2}-[0-9]{2}"),
+	"address":     obj("type", "string", "pattern", "^.+:[0-9]+$"),
+	"currency":    obj("type", "string", "pattern", "^[A-Za-z]{3}$"),
+	"url":         obj("type", "string", "format", "uri-reference"), // the format "uri" would not allow an empty string
+	"token":       obj("type", "string", "pattern", "^[0-9A-Fa-f]{32}$"),
+	"text":        obj("type", "string"),
 	"headers": obj(
 		"type", "object",
 		"additionalProperties", obj("type", []string{"string", "array"}, "items", obj("type", "string")),

@@ -154,7 +154,7 @@ func (g *Gateway) Stored(t testing.TB, e *fsm.Event) webhook.Stored {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := key.Open("event/"+dir.SourceByID(e.Source).PublicID, e.Payload)
+	b, err := key.Open("event/"+dir.SourceByID(e.Source).OriginID(), e.Payload)
 	if err != nil {
 		t.Fatal(err)
 	}

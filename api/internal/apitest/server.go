@@ -15,6 +15,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/adminapi"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/gatewayapi"
+	"github.com/syllecta/syllecta/api/internal/listeners"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/api/internal/testhook"
@@ -68,7 +69,7 @@ func NewServer(t testing.TB, n Node, change func(*api.Config)) *Server {
 	reg := prometheus.NewRegistry()
 	cfg := api.Config{
 		Logger: slog.New(slog.DiscardHandler), Metrics: reg, AdminToken: fakenode.AdminToken,
-		LeaderWait: 100 * time.Millisecond, Version: "test",
+		LeaderWait: 100 * time.Millisecond, Version: "test", Listeners: new(listeners.Hub),
 	}
 	if change != nil {
 		change(&cfg)

@@ -49,14 +49,15 @@ type boundField struct {
 // returns "" for a valid string. Otherwise it returns a "fault", which in this package is a part of an error message: a
 // phrase such as "is not a URL", which follows the field's name.
 var formats = map[string]func(string) string{
-	"slug":       SlugFault,
-	"date":       dateFault,
-	"dateOrTime": dateOrTimeFault,
-	"address":    addressFault,
-	"currency":   currencyFault,
-	"token":      tokenFault,
-	"url":        urlFault,
-	"text":       func(string) string { return "" },
+	"slug":        SlugFault,
+	"destination": destinationFault,
+	"date":        dateFault,
+	"dateOrTime":  dateOrTimeFault,
+	"address":     addressFault,
+	"currency":    currencyFault,
+	"token":       tokenFault,
+	"url":         urlFault,
+	"text":        func(string) string { return "" },
 }
 
 // bindings caches the *Binding of each reflect.Type. Reading the tags is slow, and tests make thousands of servers.
@@ -528,7 +529,7 @@ func addressFault(s string) string {
 
 // urlFault returns "" for a valid absolute URL and for the empty string. Otherwise it returns the fault.
 func urlFault(s string) string {
-	if s == "" {
+	if s == "" || s == fsm.ListenerURL {
 		return ""
 	}
 	if fault := TextFault(s, fsm.MaxURLBytes); fault != "" {
@@ -550,4 +551,12 @@ func urlFault(s string) string {
 	default:
 		return ""
 	}
+}
+
+// destinationFault is like SlugFault, but also accepts the name of a temporary destination.
+func destinationFault(s string) string {
+	if rest, isTemporary := strings.CutPrefix(s, fsm.TemporaryPrefix); isTemporary && rest != "" {
+		return SlugFault("listen-" + rest)
+	}
+	return SlugFault(s)
 }

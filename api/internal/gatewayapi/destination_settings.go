@@ -48,6 +48,13 @@ func (req *request) checkDestination(in *types.SourceSettings) *problem.Problem 
 			return p
 		}
 	}
+	forListeners := in.CallbackURL != nil && *in.CallbackURL == fsm.ListenerURL
+	resigns := in.ResignSecret != nil && *in.ResignSecret != ""
+	if forListeners || resigns {
+		if p := req.CheckLevel(fsm.Level9, "resignSecret, or a destination for listeners,"); p != nil {
+			return p
+		}
+	}
 	return req.checkCallback(in.CallbackURL)
 }
 
@@ -59,7 +66,8 @@ func patternsOf(eventTypes []string) (patterns []string) {
 	return patterns
 }
 
-// applySettings copies the settings that the request contains into s, except for the headers, which setHeaders encrypts.
+// applySettings copies the settings that the request contains into s, except for the headers and the resignSecret, which are
+// encrypted.
 //
 // If callbackUrl changes to another server, the stored headers are removed, because they were meant for the old server. The
 // return value `cleared` then lists their names, unless the request also sets new headers.
@@ -113,7 +121,7 @@ func applySettings(s *fsm.Source, in *types.SourceSettings) (cleared []string) {
 	return cleared
 }
 
-// settingsOf returns all settings of a source, except for its headers.
+// settingsOf returns all settings of a source, except for its headers and its resignSecret.
 func settingsOf(s *fsm.Source) *types.SourceSettings {
 	out := &types.SourceSettings{
 		CallbackURL:         &s.CallbackURL,
@@ -146,6 +154,7 @@ func (req *request) destinationOf(s *fsm.Source, signingSecret string) *types.De
 		EventTypes:             s.EventTypes,
 		Filter:                 filterOf(s),
 		HeaderNames:            s.HeaderNames,
+		Resigns:                len(s.ResignSecret) > 0,
 		TimeoutSeconds:         s.TimeoutMs / 1_000,
 		Enabled:                !s.Disabled,
 		DisabledReason:         s.DisabledReason,

@@ -1,6 +1,7 @@
 package gatewayapi
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -17,7 +18,7 @@ func listDestinations(ctx context.Context, req *request, _ struct{}) (*types.Des
 	if err != nil {
 		return nil, err
 	}
-	return &types.DestinationList{Destinations: req.destinationsOf(req.Node().Directory().Destinations(s))}, nil
+	return &types.DestinationList{Destinations: req.destinationsOf(allDestinations(req.Node().Directory(), s))}, nil
 }
 
 // showDestination shows a destination.
@@ -39,6 +40,10 @@ func createDestination(ctx context.Context, req *request, in types.NewDestinatio
 	if p := req.checkDestination(&settings); p != nil {
 		return nil, p
 	}
+	signingSecret, err := req.signingSecretOrNew(ctx, in.SigningSecret)
+	if err != nil {
+		return nil, err
+	}
 
 	t, parent, err := req.source(ctx)
 	if err != nil {
@@ -51,17 +56,30 @@ func createDestination(ctx context.Context, req *request, in types.NewDestinatio
 
 	s := newDestination(parent, req.Node().Directory().Destinations(parent), in.Name)
 	applySettings(s, &settings)
-	s, signingSecret, err := req.addSource(ctx, t, s, &types.NewSource{SourceSettings: settings}, newDestinationRefusal)
+	refusal := func(r *fsm.Result) *problem.Problem { return newDestinationRefusal(s, r) }
+	s, signingSecret, err = req.addSource(ctx, t, s, &types.NewSource{SourceSettings: settings}, signingSecret, refusal)
 	if err != nil {
 		return nil, err
 	}
 	return req.destinationOf(s, signingSecret), nil
 }
 
+// signingSecretOrNew checks the signing secret that a request gives. If it gives none, the result is a random secret.
+func (req *request) signingSecretOrNew(ctx context.Context, given string) (string, error) {
+	if given == "" {
+		return NewSigningSecret(), nil
+	}
+	if !validSigningSecret(given) {
+		return "", invalidSigningSecret()
+	}
+	return given, req.RequireLevel(ctx, fsm.Level9, "signingSecret")
+}
+
 // newDestination returns an additional destination of parent, with the default settings. existing lists the destinations that
 // parent already has.
 func newDestination(parent *fsm.Source, existing []*fsm.Source, name string) *fsm.Source {
 	return &fsm.Source{
+		Tenant:         parent.Tenant,
 		PublicID:       apikey.NewPublicID("dst_"),
 		Parent:         parent.PublicID,
 		Destination:    name,
@@ -75,11 +93,13 @@ func newDestination(parent *fsm.Source, existing []*fsm.Source, name string) *fs
 	}
 }
 
-func newDestinationRefusal(r *fsm.Result) *problem.Problem {
-	switch r.Outcome {
-	case fsm.Conflict:
+func newDestinationRefusal(s *fsm.Source, r *fsm.Result) *problem.Problem {
+	switch {
+	case r.Outcome == fsm.LimitReached && s.Temporary():
+		return problem.AtLimit(r.Limit, "the tenant's temporary destinations have reached their limit of %d", r.Limit)
+	case r.Outcome == fsm.Conflict:
 		return problem.Conflict.New("name: the source has a destination of that name already")
-	case fsm.LimitReached:
+	case r.Outcome == fsm.LimitReached:
 		return problem.AtLimit(r.Limit, "the source's destinations have reached their limit of %d", r.Limit)
 	default:
 		return sourceRefusal(r)
@@ -103,7 +123,7 @@ func updateDestination(ctx context.Context, req *request, in types.DestinationCh
 
 // deleteDestination deletes a destination other than the first. The destination's events are kept. The request is refused
 // while any of these events waits for delivery. With force, the request succeeds, and the waiting events are marked as
-// ignored.
+// ignored. A temporary destination needs no force, and its events are removed with it.
 func deleteDestination(ctx context.Context, req *request, in types.DestinationRemoval) (*types.Done, error) {
 	_, s, err := req.source(ctx)
 	if err != nil {
@@ -114,7 +134,7 @@ func deleteDestination(ctx context.Context, req *request, in types.DestinationRe
 			"the destination %s is part of its source: set its callbackUrl to \"\" instead; nothing was changed",
 			fsm.DefaultDestination)
 	}
-	if in.Force {
+	if in.Force || s.Temporary() {
 		return req.forceRemoval(ctx, s)
 	}
 	return req.removeSource(ctx, s, "destination", ", or remove it with force")
@@ -171,7 +191,7 @@ func (req *request) checkPut(put *fsm.PutSource) *problem.Problem {
 	if put.Source.Provider == fsm.OwnProvider && len(put.Source.EventTypes) > 0 {
 		return problem.InvalidField.New("eventTypes are not taken: the source of %s gets all warnings", fsm.OwnProvider)
 	}
-	if p := req.checkRoutingOf(&put.Source); p != nil {
+	if p := cmp.Or(req.checkRoutingOf(&put.Source), checkListenerDestination(&put.Source)); p != nil {
 		return p
 	}
 	if p := req.checkDedupe(&put.Source); p != nil {

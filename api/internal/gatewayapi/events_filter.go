@@ -60,6 +60,9 @@ func whyNoDestination(dir *fsm.Directory, q *fsm.EventQuery, name string) string
 	var names []string
 	for _, s := range selectedDestinations(dir, q) {
 		names = append(names, s.DestinationName())
+		for _, temporary := range dir.TemporaryDestinations(s) {
+			names = append(names, temporary.Destination)
+		}
 	}
 	if name == "" || slices.Contains(names, name) {
 		return ""

@@ -22,6 +22,7 @@ import (
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/api/internal/certificates"
 	"github.com/syllecta/syllecta/api/internal/limiter"
+	"github.com/syllecta/syllecta/api/internal/listeners"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
@@ -59,6 +60,7 @@ type Config struct {
 	Destination   func(*fsm.Source) delivery.DestinationState
 	Resume        func(fsm.SourceID)
 	SendAgain     func(fsm.SourceID, []fsm.EventID)
+	Listeners     *listeners.Hub
 }
 
 // API serves the gateway of one node. It is safe for concurrent use: each field is either set only once, by New, or is
@@ -72,6 +74,7 @@ type API struct {
 	certificateLimits *certificateLimits
 	replayLimits      *limiter.Buckets[fsm.TenantID]
 	batchSlots        *limiter.Memory
+	listenerSlots     *limiter.Shares
 	invalidSignatures atomic.Int64 // counts the invalid signatures of all providers together
 	refusals          refusals
 
@@ -90,6 +93,7 @@ func New(p *pipeline.Server, cfg Config) (*API, error) {
 		certificateLimits: newCertificateLimits(),
 		replayLimits:      limiter.NewBuckets[fsm.TenantID]("replays", replayWindow),
 		batchSlots:        newBatchSlots(p),
+		listenerSlots:     newListenerSlots(p),
 	}
 	if err := a.registerMetrics(p.Config().Metrics); err != nil {
 		return nil, fmt.Errorf("registering the API's metrics: %w", err)

@@ -183,10 +183,10 @@ func (req *request) selectWebhooks(
 }
 
 // replayDestination returns the named destination of the source that received e. It returns nil if the source was deleted, or
-// has no such destination with a callbackUrl.
+// has no such destination with a callbackUrl, or if no other destination may get e.
 func replayDestination(dir *fsm.Directory, e *fsm.Event, name string) *fsm.Source {
 	origin := dir.Origin(e)
-	if origin == nil {
+	if origin == nil || isForOneDestination(e) {
 		return nil
 	}
 	to := dir.Destination(origin, name)

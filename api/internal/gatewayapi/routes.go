@@ -140,6 +140,11 @@ func sourceRoutes(under string, as pipeline.Role, scope fsm.Scopes) []pipeline.R
 		{Method: "POST", Path: oneDestination + "/signing-secret", Role: as, Scope: scope, Limit: small,
 			Endpoint: pipeline.Handle(rollDestinationSecret, pipeline.OK("signing_secret_rolled")).
 				Or(problem.LimitReached, problem.NoKEK)},
+		{Method: "POST", Path: oneDestination + "/listen", Role: as, Scope: scope, Limit: SourceBodyBytes, Resend: pipeline.ResendSame,
+			Endpoint: pipeline.Handle(listen, pipeline.OK("listened")).Waiting(listenerWait).Or(problem.Conflict, problem.Forbidden)},
+		{Method: "POST", Path: oneDestination + "/test", Role: as, Scope: scope, Limit: ownPayloadBodyBytes,
+			Endpoint: pipeline.Handle(testDestination, pipeline.OK("destination_tested")).
+				Or(problem.Conflict, problem.UsageLimitExceeded, problem.NoKEK, problem.EventsFull, problem.UpgradePending)},
 		{Method: "POST", Path: oneSource + "/test", Role: as, Scope: scope, Limit: small,
 			Endpoint: pipeline.Handle(testSource, pipeline.OK("source_tested")).
 				Or(problem.Conflict, problem.UsageLimitExceeded, problem.NoKEK, problem.SourceNotReady, problem.EventsFull)},

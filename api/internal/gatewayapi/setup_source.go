@@ -1,6 +1,7 @@
 package gatewayapi
 
 import (
+	"cmp"
 	"context"
 	"crypto/subtle"
 	"encoding/base64"
@@ -54,6 +55,7 @@ type sourceSetup struct {
 	newSecrets []string
 	newHeaders delivery.Headers
 	newSigning string
+	newResign  *string
 }
 
 // SetUp creates or changes the source or the destination that a setup request describes. t may be nil only in a dry run.
@@ -147,7 +149,7 @@ func blankSource(provider, name string) (*fsm.Source, *problem.Problem) {
 	if near, distance := spelling.Nearest(provider, all); distance <= maxTypos {
 		return nil, problem.InvalidField.New("provider is not known; did you mean %s?", near)
 	}
-	return nil, problem.InvalidField.New("provider is none of %s", strings.Join(all, ", "))
+	return nil, unknownProvider()
 }
 
 // finishSetup compares the request with the stored source, and commits the differences. t may be nil only in a dry run.
@@ -176,6 +178,9 @@ func (req *request) finishSetup(ctx context.Context, t *fsm.Tenant, s *sourceSet
 	if s.newHeaders != nil {
 		s.newHeaders.Seal(key, next)
 	}
+	if s.newResign != nil {
+		sealResignSecret(key, next, *s.newResign)
+	}
 	if s.newSigning != "" {
 		next.SigningSecret = key.Seal(signingPurpose(next.PublicID), []byte(s.newSigning))
 	}
@@ -198,7 +203,7 @@ func (req *request) compareSetup(t *fsm.Tenant, s *sourceSetup) *problem.Problem
 	if p := req.compareHeaders(s, key); p != nil {
 		return p
 	}
-	if p := req.compareSigning(s, key); p != nil {
+	if p := cmp.Or(req.compareSigning(s, key), req.compareResign(s, key)); p != nil {
 		return p
 	}
 	return req.checkPut(&s.put)
@@ -217,6 +222,9 @@ func (req *request) sourceExtras(s *sourceSetup) []types.SetupExtra {
 	}
 	if s.in.Headers == nil && len(s.before.HeaderNames) > 0 {
 		extras = append(extras, types.SetupExtra{Kind: "setting", Name: "headers"})
+	}
+	if s.in.ResignSecret == nil && len(s.before.ResignSecret) > 0 {
+		extras = append(extras, types.SetupExtra{Kind: "setting", Name: "resignSecret"})
 	}
 	for _, d := range req.Node().Directory().Destinations(s.before)[1:] {
 		extras = append(extras, types.SetupExtra{Kind: "destination", Name: d.Destination})
@@ -381,8 +389,7 @@ func (req *request) compareSigning(s *sourceSetup, key *envelope.DataKey) *probl
 	}
 	secret := input.Value(s.in.SigningSecret)
 	if !validSigningSecret(secret) {
-		return problem.InvalidField.New("signingSecret is not whsec_ and %d to %d random bytes in base64; make one with: "+
-			"syllecta key generate --signing-secret", minSigningKeyBytes, maxSigningKeyBytes)
+		return invalidSigningSecret()
 	}
 
 	if s.exists {
@@ -401,6 +408,31 @@ func (req *request) compareSigning(s *sourceSetup, key *envelope.DataKey) *probl
 	s.newSigning = secret
 	s.changes = append(s.changes, types.SetupChange{Field: "signingSecret"})
 	return nil
+}
+
+// compareResign records the request's resignSecret if it differs from the stored one.
+func (req *request) compareResign(s *sourceSetup, key *envelope.DataKey) *problem.Problem {
+	if s.in.ResignSecret == nil {
+		return nil
+	}
+	secret, p := req.checkResignSecret(&s.put.Source, *s.in.ResignSecret)
+	if p != nil {
+		return p
+	}
+	var stored []byte
+	if len(s.before.ResignSecret) > 0 {
+		stored, _ = key.Open(delivery.ResignPurpose(s.before), s.before.ResignSecret) // one that cannot be decrypted is replaced
+	}
+	if !sameSecret(string(stored), secret) {
+		s.newResign = &secret
+		s.changes = append(s.changes, types.SetupChange{Field: "resignSecret"})
+	}
+	return nil
+}
+
+func invalidSigningSecret() *problem.Problem {
+	return problem.InvalidField.New("signingSecret is not whsec_ and %d to %d random bytes in base64; make one with: "+
+		"syllecta key generate --signing-secret", minSigningKeyBytes, maxSigningKeyBytes)
 }
 
 // validSigningSecret reports whether secret is "whsec_" followed by a key in Base64 that has an allowed length and looks random.

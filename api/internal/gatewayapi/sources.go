@@ -181,7 +181,7 @@ func createSource(ctx context.Context, req *request, in types.NewSource) (*types
 	if req.Node().Directory().SourceNamed(t.ID, src.Provider, src.Name) != nil {
 		return nil, sourceExists()
 	}
-	s, signingSecret, err := req.addSource(ctx, t, src, &in, sourceRefusal)
+	s, signingSecret, err := req.addSource(ctx, t, src, &in, NewSigningSecret(), sourceRefusal)
 	if err != nil {
 		return nil, err
 	}
@@ -191,8 +191,8 @@ func createSource(ctx context.Context, req *request, in types.NewSource) (*types
 }
 
 // addSource encrypts the headers and secrets of a new source or destination, and then stores that source or destination. It
-// returns the stored fsm.Source and its new signing secret.
-func (req *request) addSource(ctx context.Context, t *fsm.Tenant, src *fsm.Source, in *types.NewSource,
+// returns the stored fsm.Source and its signing secret.
+func (req *request) addSource(ctx context.Context, t *fsm.Tenant, src *fsm.Source, in *types.NewSource, signingSecret string,
 	refusal func(*fsm.Result) *problem.Problem,
 ) (*fsm.Source, string, error) {
 	key, err := req.dataKeyOrNew(ctx, t)
@@ -200,13 +200,12 @@ func (req *request) addSource(ctx context.Context, t *fsm.Tenant, src *fsm.Sourc
 		return nil, "", err
 	}
 	src.Tenant = t.ID
-	if p := req.setHeaders(src, in.Headers); p != nil {
+	if p := cmp.Or(req.setHeaders(src, in.Headers), req.setResignSecret(src, in.ResignSecret)); p != nil {
 		return nil, "", p
 	}
 	for _, secret := range in.Secrets {
 		src.Secrets = append(src.Secrets, sealSecret(key, src.PublicID, secret))
 	}
-	signingSecret := NewSigningSecret()
 	src.SigningSecret = key.Seal(signingPurpose(src.PublicID), []byte(signingSecret))
 
 	put := fsm.PutSource{Source: *src}
@@ -231,19 +230,19 @@ func updateSource(ctx context.Context, req *request, in types.SourceChange) (*ty
 	return out, nil
 }
 
-// changeSettings changes the source or destination that the URL's path names. If allDestinations is true, enabling or
+// changeSettings changes the source or destination that the URL's path names. If forAll is true, enabling or
 // disabling the source applies to all its destinations. The return value cleared names the custom headers that were removed
 // because callbackUrl has changed to another server.
 func (req *request) changeSettings(
-	ctx context.Context, in *types.SourceChange, allDestinations bool,
+	ctx context.Context, in *types.SourceChange, forAll bool,
 ) (s *fsm.Source, cleared []string, err error) {
 	if p := req.checkDestination(&in.SourceSettings); p != nil {
 		return nil, nil, p
 	}
 	s, err = req.changeSource(ctx, func(next *fsm.PutSource) *problem.Problem {
-		next.AllDestinations = allDestinations && len(req.Node().Directory().Destinations(&next.Source)) > 1
+		next.AllDestinations = forAll && len(allDestinations(req.Node().Directory(), &next.Source)) > 1
 		cleared = applySettings(&next.Source, &in.SourceSettings)
-		if p := req.setHeaders(&next.Source, in.Headers); p != nil {
+		if p := cmp.Or(req.setHeaders(&next.Source, in.Headers), req.setResignSecret(&next.Source, in.ResignSecret)); p != nil {
 			return p
 		}
 		if in.Options == nil {
@@ -260,6 +259,11 @@ func deleteSource(ctx context.Context, req *request, _ struct{}) (*types.Done, e
 	_, s, err := req.source(ctx)
 	if err != nil {
 		return nil, err
+	}
+	for _, temporary := range req.Node().Directory().TemporaryDestinations(s) {
+		if _, err := req.forceRemoval(ctx, temporary); err != nil {
+			return nil, err
+		}
 	}
 	return req.removeSource(ctx, s, "source", "")
 }
@@ -368,19 +372,29 @@ func (req *request) source(ctx context.Context) (*fsm.Tenant, *fsm.Source, error
 	if err != nil {
 		return nil, nil, err
 	}
-	// Look the source up, so that callers can put the stored source's id into their commands. The id in the URL's path may
-	// be any text, and must not reach the Raft log unchecked.
-	s := req.Node().Directory().Source(t.ID, req.Param("source"))
-	if s == nil || s.Parent != "" {
-		return nil, nil, noSuchSource()
-	}
-	if name := req.Param("destination"); name != "" {
-		s = req.Node().Directory().Destination(s, name)
-		if s == nil {
-			return nil, nil, problem.NotFound.New("the source has no destination of that name")
-		}
+	s, p := req.sourceInPath(t)
+	if p != nil {
+		return nil, nil, p
 	}
 	return t, s, nil
+}
+
+// sourceInPath is like the method `source`, but reads this node's state as it is.
+func (req *request) sourceInPath(t *fsm.Tenant) (*fsm.Source, *problem.Problem) {
+	// Look the source up, so that callers can put the stored source's id into their commands. The id in the URL's path may
+	// be any text, and must not reach the Raft log unchecked.
+	dir := req.Node().Directory()
+	s := dir.Source(t.ID, req.Param("source"))
+	if s == nil || s.Parent != "" {
+		return nil, noSuchSource()
+	}
+	if name := req.Param("destination"); name != "" {
+		s = destinationNamed(dir, s, name)
+		if s == nil {
+			return nil, problem.NotFound.New("the source has no destination of that name")
+		}
+	}
+	return s, nil
 }
 
 // changeSource calls edit with a copy of the source that the URL's path names, and commits the edited copy. If another
@@ -448,7 +462,7 @@ func sourceFrom(in *types.NewSource) (*fsm.Source, *problem.Problem) {
 	}
 
 	if _, known := webhook.ProviderNamed(src.Provider); !known {
-		return nil, problem.InvalidField.New("provider is none of %s, %s", strings.Join(providerNames(), ", "), fsm.OwnProvider)
+		return nil, unknownProvider()
 	}
 	if p := checkOptions(src); p != nil {
 		return nil, p
@@ -463,7 +477,12 @@ func sourceFrom(in *types.NewSource) (*fsm.Source, *problem.Problem) {
 
 // checkCallback refuses a URL to which the node must not deliver.
 func (req *request) checkCallback(url *string) *problem.Problem {
-	if req.api.CheckCallback == nil || url == nil || *url == "" {
+	switch {
+	case url == nil || *url == "":
+		return nil
+	case *url == fsm.ListenerURL && req.api.Listeners == nil:
+		return listenersNotAllowed()
+	case *url == fsm.ListenerURL || req.api.CheckCallback == nil:
 		return nil
 	}
 	if err := req.api.CheckCallback(*url); err != nil {
@@ -552,6 +571,12 @@ func providerNames() (names []string) {
 	return names
 }
 
+// unknownProvider begins with the advice, because the command line shortens a long message.
+func unknownProvider() *problem.Problem {
+	return problem.InvalidField.New("choose standardwebhooks for a sender that uses Svix, such as Clerk or Resend, or else generic: "+
+		"provider is none of %s, %s", strings.Join(providerNames(), ", "), fsm.OwnProvider)
+}
+
 func noSuchSource() *problem.Problem {
 	return problem.NotFound.New("the tenant has no source with that id")
 }
@@ -606,6 +631,7 @@ func (req *request) sourceOf(s *fsm.Source) *types.Source {
 		}
 	}
 
+	out.TemporaryDestinations = req.destinationsOf(dir.TemporaryDestinations(s))
 	out.Options = optionsOf(s)
 	for i := range s.Secrets {
 		out.Secrets = append(out.Secrets, req.secretOf(s, &s.Secrets[i]))
@@ -643,6 +669,9 @@ func (req *request) deliveryOf(s *fsm.Source) types.SourceDelivery {
 		Queued:       queued,
 		Failed:       quota.Failed,
 		FailingSince: types.TimeOf(d.FailingSinceMs),
+	}
+	if s.CallbackURL == fsm.ListenerURL && req.api.Listeners != nil {
+		out.ListenerConnected = req.api.Listeners.IsConnected(s)
 	}
 	if d.PausedBy != "" {
 		out.PausedUntil = types.TimeOf(req.Node().Directory().WallMs(d.PausedUntilMs))

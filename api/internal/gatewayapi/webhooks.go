@@ -35,6 +35,8 @@ type ingress struct {
 	// webhook as a duplicate even if its query differs from that of the first webhook. To warn the source's owner of this,
 	// the query is hashed together with the payload, so that such a duplicate counts as a payload mismatch.
 	ignoredQuery string
+	// to is the only destination that gets the events, or 0.
+	to fsm.SourceID
 	// synthetic is true for a simulation or a test event.
 	synthetic bool
 	// compresses is true if the cluster's feature level allows compressed payloads.
@@ -275,15 +277,20 @@ func (req *request) receiveEvents(ctx context.Context, in *ingress) (got receive
 		in.ignoredQuery = got.receipt.Query.Text
 	}
 
-	calls, p := in.calls(key, got.receipt.Events, req.Node().Directory().HasLevel(fsm.Level5))
-	if p != nil {
-		return got, p
-	}
-	if err := in.route(ctx, req.Node().Directory(), key, got.receipt.Events, calls); err != nil {
-		return got, err
-	}
-	got.results, err = req.proposeEvents(ctx, in, key, got.receipt.Events, calls)
+	got.results, err = req.storeEvents(ctx, in, key, got.receipt.Events)
 	return got, err
+}
+
+// storeEvents encrypts, routes and commits the events of a webhook. The i-th result belongs to events[i].
+func (req *request) storeEvents(ctx context.Context, in *ingress, key *envelope.DataKey, events []webhook.Event) ([]fsm.Result, error) {
+	calls, p := in.calls(key, events, req.Node().Directory().HasLevel(fsm.Level5))
+	if p != nil {
+		return nil, p
+	}
+	if err := in.route(ctx, req.Node().Directory(), key, events, calls); err != nil {
+		return nil, err
+	}
+	return req.proposeEvents(ctx, in, key, events, calls)
 }
 
 // verifyWebhook completes the adapter's settings, verifies the signature over the bytes as they were sent, and only then reads
@@ -439,6 +446,7 @@ func (in *ingress) calls(key *envelope.DataKey, events []webhook.Event, level5 b
 			Type:         problem.Truncate(e.Type, fsm.MaxEventTypeBytes),
 			OccurredAtMs: occurredMs(e.OccurredAt),
 			Synthetic:    in.synthetic,
+			To:           in.to,
 			BodyHash:     [16]byte(sum[:]),
 			Payload:      key.Seal(eventPurpose(in.source.PublicID), stored),
 		}

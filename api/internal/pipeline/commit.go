@@ -138,7 +138,7 @@ func (c *Caller) CheckLevelOnFollower(field string) *problem.Problem {
 	if c.node.IsLeader() {
 		return nil
 	}
-	return c.checkLevel(fsm.Level6, field)
+	return c.CheckLevel(fsm.Level6, field)
 }
 
 // RequireLevel refuses a field if the cluster is below the given feature level. It works at a follower as well as at the
@@ -149,15 +149,15 @@ func (c *Caller) RequireLevel(ctx context.Context, level uint32, field string) e
 			return err
 		}
 	}
-	if p := c.checkLevel(level, field); p != nil {
+	if p := c.CheckLevel(level, field); p != nil {
 		return p
 	}
 	return nil
 }
 
-// checkLevel refuses a field if the cluster is below the given feature level. A node that has not applied all entries may
+// CheckLevel refuses a field if the cluster is below the given feature level. A node that has not applied all entries may
 // know an outdated level, so it reports that it is busy instead of blaming an unfinished upgrade.
-func (c *Caller) checkLevel(level uint32, field string) *problem.Problem {
+func (c *Caller) CheckLevel(level uint32, field string) *problem.Problem {
 	if c.node.Directory().HasLevel(level) {
 		return nil
 	}

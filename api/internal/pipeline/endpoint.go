@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/syllecta/syllecta/api/internal/codec"
 	"github.com/syllecta/syllecta/api/internal/problem"
@@ -37,6 +38,17 @@ type description struct {
 // Or declares, for the API's documentation, the problems that this handler returns but most routes do not.
 func (e Endpoint[R]) Or(problems ...*problem.Kind) Endpoint[R] {
 	e.problems = problems
+	return e
+}
+
+// Waiting extends the timeout of the endpoint's requests by d, so that they can wait for something. The context of such a request
+// ends when the server begins to drain.
+func (e Endpoint[R]) Waiting(d time.Duration) Endpoint[R] {
+	serve := e.serve
+	e.serve = func(x *exchange, req R) (Success, error) {
+		x.AllowWait(d)
+		return serve(x, req)
+	}
 	return e
 }
 

@@ -20,7 +20,7 @@ func TestOutcomes(t *testing.T) {
 	g.AddSource(t, fsm.Source{Provider: "stripe", Name: "off", Disabled: true}, apitest.Secret)
 	g.AddSource(t, fsm.Source{Provider: "braintree"}, "public|private")
 	g.Node.BackupParts = []string{"backup"}
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
+	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
 	const (
 		record, sources, webhooks = "/v1/record", "/v1/sources", "/v1/webhooks/stripe"
 		tenants                   = "/v1/admin/tenants"
@@ -88,6 +88,9 @@ func TestOutcomes(t *testing.T) {
 		{"PATCH", destinations + "/crm", `{"eventTypes":["a.*"]}`, "destination_updated"},
 		{"POST", destinations + "/crm/signing-secret", "", "signing_secret_rolled"},
 		{"DELETE", destinations + "/crm", "", "destination_deleted"},
+		{"POST", destinations, `{"name":"laptop","callbackUrl":"listener"}`, "destination_created"},
+		{"POST", destinations + "/laptop/test", `{"body":"eyJpZCI6ImV2dF8xIiwidHlwZSI6IngifQ=="}`, "destination_tested"},
+		{"POST", destinations + "/laptop/listen", `{"last":true}`, "listened"},
 		{"DELETE", sources + "/src_braintree_default", "", "source_deleted"},
 
 		{"GET", "/v1/warnings", "", "warnings"},

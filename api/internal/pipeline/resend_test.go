@@ -51,6 +51,9 @@ func TestWhichRequestsAreSentAgain(t *testing.T) {
 		"PUT /v1/admin/tenants/:tenant/record":    {sentOnce, readFirst},
 
 		"PUT /v1/admin/tenants/:tenant/record without a token": {sentOnce, readFirst},
+
+		"POST /v1/sources/:source/destinations/:destination/listen":                       {sentAgain, safe},
+		"POST /v1/admin/tenants/:tenant/sources/:source/destinations/:destination/listen": {sentAgain, safe},
 	}
 	otherGet, other := row{sentAsRead, safe}, row{sentOnce, problem.CheckFirst}
 	synctest.Test(t, func(t *testing.T) {

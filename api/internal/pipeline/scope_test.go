@@ -69,6 +69,8 @@ var tenantCalls = []struct {
 	{"PATCH", "/v1/sources/:source/destinations/:destination", `{"enabled":true}`, fsm.ScopeWebhooksWrite},
 	{"DELETE", "/v1/sources/:source/destinations/:destination", "", fsm.ScopeWebhooksWrite},
 	{"POST", "/v1/sources/:source/destinations/:destination/signing-secret", "", fsm.ScopeWebhooksWrite},
+	{"POST", "/v1/sources/:source/destinations/:destination/listen", "", fsm.ScopeWebhooksWrite},
+	{"POST", "/v1/sources/:source/destinations/:destination/test", `{"body":"e30="}`, fsm.ScopeWebhooksWrite},
 	{"POST", "/v1/sources/:source/test", "", fsm.ScopeWebhooksWrite},
 	{"POST", "/v1/sources/:source/signing-secret", "", fsm.ScopeWebhooksWrite},
 }

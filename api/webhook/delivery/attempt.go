@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/syllecta/syllecta/api/internal/listeners"
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/api/webhook/redact"
 	"github.com/syllecta/syllecta/fsm"
@@ -68,6 +69,9 @@ func (t *term) attempt(ctx context.Context, del delivery, held *slot) outcome {
 	timeout := cmp.Or(time.Duration(del.source.TimeoutMs)*time.Millisecond, t.worker.timeout)
 	sending, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	if len(del.source.ResignSecret) > 0 {
+		del.options = cmp.Or(t.outbox.Directory().Origin(del.event), del.source).Options
+	}
 	request, err := del.request(sending, opened, t.worker.wall(), t.worker.agent)
 	switch {
 	case errors.Is(err, errUnreadable):
@@ -76,7 +80,11 @@ func (t *term) attempt(ctx context.Context, del delivery, held *slot) outcome {
 		return t.complete(out, opened, failedURL)
 	}
 	out.sent = true
-	out.response = t.worker.send(request, opened.headers)
+	var via http.RoundTripper = t.worker.transports.of(request.URL.Scheme)
+	if del.source.CallbackURL == fsm.ListenerURL {
+		via = listeners.Transport{Hub: &t.worker.hub, Destination: del.source, Event: del.event}
+	}
+	out.response = t.worker.send(via, request, opened.headers)
 	if ctx.Err() != nil {
 		out.err = errObsolete
 		return out
@@ -161,14 +169,14 @@ func (t *term) hasChanged(s *fsm.Source) bool {
 //
 // The part of the body that tenants may read is called the answer. In the answer, send masks the values of the headers in
 // the parameter `secret`.
-func (w *Worker) send(r *http.Request, secret Headers) response {
+func (w *Worker) send(via http.RoundTripper, r *http.Request, secret Headers) response {
 	var peer net.Addr
 	r = r.WithContext(httptrace.WithClientTrace(r.Context(), &httptrace.ClientTrace{
 		GetConn: func(string) { peer = nil }, // the transport dials again if an idle connection breaks
 		GotConn: func(c httptrace.GotConnInfo) { peer = c.Conn.RemoteAddr() },
 	}))
 	start := time.Now()
-	resp, err := w.transports.of(r.URL.Scheme).RoundTrip(r)
+	resp, err := via.RoundTrip(r)
 	latency := time.Since(start)
 	if err != nil {
 		return response{err: err, connected: peer != nil, latency: latency}
@@ -197,7 +205,8 @@ func (w *Worker) send(r *http.Request, secret Headers) response {
 func (w *Worker) keepsAnswersOf(peer net.Addr) bool {
 	tcp, ok := peer.(*net.TCPAddr)
 	if !ok {
-		return false
+		_, isTenantsOwn := peer.(*listeners.Addr)
+		return isTenantsOwn
 	}
 	a := tcp.AddrPort().Addr().Unmap()
 	if isPublic(a) && !w.cfg.Guard.isAllowed(a) {

@@ -94,7 +94,8 @@ func TestOnlyAConnectionCanBlameTheEvent(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := workerOf(t, newOutbox(t), nil).send(request, nil); got.err == nil || got.connected != want {
+		w := workerOf(t, newOutbox(t), nil)
+		if got := w.send(w.transports.of("http"), request, nil); got.err == nil || got.connected != want {
 			t.Errorf("the response is %+v, want a failure with connected %t", got, want)
 		}
 	}

@@ -340,7 +340,7 @@ func (d *destination) finish(a attemptStart, out outcome, held *slot) {
 	if !errors.Is(out.err, errObsolete) && sameServer(out.source, d.source) {
 		d.learn(a, out)
 	}
-	if out.err == nil {
+	if out.err == nil && !out.event.Temporary() {
 		d.term.worker.metrics.count(out)
 	}
 

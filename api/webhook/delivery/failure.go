@@ -9,6 +9,8 @@ import (
 	"os"
 	"strings"
 	"syscall"
+
+	"github.com/syllecta/syllecta/api/internal/listeners"
 )
 
 // These texts say why an attempt got no response. Tenants see one of them, never the error itself, which may contain
@@ -45,6 +47,8 @@ func describe(err error) string {
 	switch {
 	case errors.As(err, &proxy):
 		return string(proxy)
+	case errors.Is(err, listeners.ErrMissing):
+		return listeners.ErrMissing.Error()
 	case errors.Is(err, ErrNotAllowed):
 		return failedNotAllowed
 	case errors.As(err, &certificate):

@@ -28,10 +28,11 @@ func AnswerPurpose(id fsm.EventID) string { return "answer/" + id.String() }
 
 // decryptedEvent is an event's payload with the keys for its delivery.
 type decryptedEvent struct {
-	stored  webhook.Stored
-	signing [][]byte // the signing keys, newest first; none without a signing secret
-	headers Headers
-	data    *envelope.DataKey // encrypts the payload; nil if nothing is encrypted
+	stored       webhook.Stored
+	signing      [][]byte // the signing keys, newest first; none without a signing secret
+	headers      Headers
+	resignSecret string
+	data         *envelope.DataKey // encrypts the payload; nil if nothing is encrypted
 	// compressed is true if the payload was stored compressed. That proves that all members can read compressed payloads, so
 	// the redacted payload may be stored compressed, too.
 	compressed bool
@@ -91,6 +92,13 @@ func (w *Worker) open(d delivery, payload loadedPayload, nowMs int64) (opened de
 	}
 	if d.own() {
 		return opened, nil
+	}
+	if sealed := d.source.ResignSecret; len(sealed) > 0 {
+		secret, err := opened.data.Open(ResignPurpose(d.source), sealed)
+		if err != nil {
+			return decryptedEvent{}, fmt.Errorf("decrypting the resign secret of source %s: %w", d.source.PublicID, err)
+		}
+		opened.resignSecret = string(secret)
 	}
 
 	// keyErr means that the data key was not available when decrypt ran. The key is available by now, because it was loaded

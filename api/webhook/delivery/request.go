@@ -16,9 +16,10 @@ import (
 
 // delivery is an event with its source and tenant, from which requests are made. It is immutable.
 type delivery struct {
-	event  *fsm.Event
-	source *fsm.Source
-	tenant *fsm.Tenant
+	event   *fsm.Event
+	source  *fsm.Source
+	tenant  *fsm.Tenant
+	options []byte // those of the source that received the event; set only if the destination has a ResignSecret
 }
 
 // number is the number of the attempt, counted from 1 over all attempts of the event.
@@ -122,22 +123,25 @@ func flatten(h http.Header) map[string]string {
 
 // request returns the request of an attempt.
 func (d delivery) request(ctx context.Context, opened decryptedEvent, now time.Time, agent string) (*http.Request, error) {
-	to, err := parseURL(d.source.CallbackURL)
-	if err != nil {
-		return nil, err
+	if d.source.CallbackURL != fsm.ListenerURL {
+		if _, err := parseURL(d.source.CallbackURL); err != nil {
+			return nil, err
+		}
 	}
+	d.resign(&opened, now)
 	body, contentType, headers, err := d.body(opened.stored)
 	if err != nil {
 		return nil, err
 	}
 	// The transport may repeat this request on another connection if a reused one breaks before a response. Idempotency-Key and
 	// webhook-id tell the receiver that it is the same request.
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, to.String(), bytes.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, d.source.CallbackURL, bytes.NewReader(body))
 	if err != nil {
 		return nil, err
 	}
 	r.Header = d.headers(headers, body, contentType, opened.signing, now, agent)
 	opened.headers.addTo(r.Header)
+	addTrace(r.Header, opened.stored.Headers)
 	query, _ := webhook.SplitQuery(opened.stored.Headers)
 	addQuery(r, query)
 	return r, nil

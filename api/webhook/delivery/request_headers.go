@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -35,6 +36,8 @@ const (
 	eventIDHeader   = "Syllecta-Event-Id"
 	attemptHeader   = "Syllecta-Attempt"
 	replayHeader    = "Syllecta-Replay"
+	syntheticHeader = "Syllecta-Synthetic"
+	traceHeader     = "Traceparent"
 
 	// ownPrefix is reserved: a provider's header with this prefix is dropped. If another header of the provider has the same
 	// name as one of ours, it is forwarded with originalPrefix in front of its name.
@@ -62,6 +65,9 @@ func (d delivery) headers(provider http.Header, body []byte, contentType string,
 	if e.Replay != "" {
 		own[replayHeader] = []string{headerText(e.Replay)}
 	}
+	if e.Synthetic {
+		own[syntheticHeader] = []string{"true"}
+	}
 	if len(keys) > 0 {
 		own[signatureHeader] = []string{signatures(keys, id, now, body)}
 	}
@@ -74,6 +80,27 @@ func (d delivery) headers(provider http.Header, body []byte, contentType string,
 	}
 	maps.Copy(all, own)
 	return all
+}
+
+// traceparentFormat matches the header traceparent of W3C Trace Context. Versions after 00 may add fields.
+var traceparentFormat = regexp.MustCompile(`^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]{2}(-[!-~]{1,200})?$`)
+
+// addTrace passes the provider's traceparent on, unless the delivery has such a header already, or the provider's is malformed.
+func addTrace(to, provider http.Header) {
+	values := provider[traceHeader]
+	if len(values) != 1 || to[traceHeader] != nil {
+		return
+	}
+	parts := traceparentFormat.FindStringSubmatch(values[0])
+	if parts == nil {
+		return
+	}
+	version, traceID, parentID, more := parts[1], parts[2], parts[3], parts[4]
+	hasIDs := strings.Trim(traceID, "0") != "" && strings.Trim(parentID, "0") != ""
+	fitsVersion := version != "ff" && (version != "00" || more == "")
+	if hasIDs && fitsVersion {
+		to[traceHeader] = values
+	}
 }
 
 // neverForwarded are headers about a connection, its credentials or the encoding of the body.

@@ -125,12 +125,12 @@ func (d *destination) publish() {
 	d.shown = shownState{d.breaker, d.source, d.inFlight}
 }
 
-// breakersOpen is the number of destinations whose breaker is not closed.
+// breakersOpen is the number of destinations whose breaker is not closed, without temporary ones.
 func (t *term) breakersOpen() (n int) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, d := range t.destinations {
-		if shown := d.show(); shown.tripped() {
+		if shown := d.show(); shown.tripped() && !shown.source.Temporary() {
 			n++
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/syllecta/syllecta/api/envelope"
+	"github.com/syllecta/syllecta/api/internal/listeners"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
 )
@@ -47,6 +48,7 @@ type Config struct {
 type Worker struct {
 	cfg        Config
 	transports transports
+	hub        listeners.Hub
 	agent      string
 	metrics    *metrics
 	current    atomic.Pointer[term] // only Run sets it; nil while the node is not the leader
@@ -88,6 +90,10 @@ func (w *Worker) Run(ctx context.Context, outbox Outbox) {
 	t := newTerm(ctx, w, outbox)
 	w.current.Store(t)
 	defer w.current.Store(nil)
+	t.running.Go(func() { w.hub.Run(ctx, outbox) })
 	t.run()
 	w.transports.close()
 }
+
+// Listeners returns the value for api.Config.Listeners, through which listeners get this worker's attempts.
+func (w *Worker) Listeners() *listeners.Hub { return &w.hub }

@@ -117,6 +117,7 @@ func (d *cluster) serverArgs(n *node) []string {
 		"--admin-token-file=" + d.tokenFile(),
 		"--kek-file=" + d.kekFile(),
 		"--callback-allow-cidr=127.0.0.0/8,::1/128",
+		"--callback-allow-listeners",
 		"--keep-loopback-answers",
 		"--raft-multiplier=" + strconv.Itoa(d.options.RaftMultiplier),
 		"--log-format=json",

@@ -38,6 +38,7 @@ type Node struct {
 	KEKFile                   string
 	KeepLoopbackAnswers       bool
 	CallbackAllowCIDR         []netip.Prefix
+	CallbackAllowListeners    bool
 	CallbackPorts             []uint16
 	CallbackProxy             *url.URL // nil without a proxy; the URL may have a password
 	CallbackProxyPasswordFile string

@@ -238,6 +238,7 @@ var badValues = []struct{ name, value string }{
 	{"admin-token-file", strings.Repeat("x", maxTextBytes+1)},
 	{"kek-file", strings.Repeat("x", maxTextBytes+1)},
 	{"secrets-dir", strings.Repeat("x", maxTextBytes+1)},
+	{"callback-allow-listeners", "perhaps"},
 	{"callback-allow-cidr", "127.0.0.1"},
 	{"callback-allow-cidr", "10.0.0.1/8"},
 	{"callback-allow-cidr", "10.0.0.0/33"},

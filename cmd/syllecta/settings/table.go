@@ -222,6 +222,8 @@ func (n *Node) table() []setting {
 			usage: "private addresses to which events may be delivered, on every port and also without TLS; " +
 				"by default, events go only to public addresses over HTTPS, which prevents SSRF",
 		},
+		equal(valueOf(&n.CallbackAllowListeners), toggle("callback-allow-listeners",
+			"let syllecta listen fetch events, which then pass neither callback-allow-cidr nor callback-proxy", &n.CallbackAllowListeners)),
 		{
 			name: "callback-ports", unit: "port", list: true, def: "443", set: n.setCallbackPorts, equal: setOf(&n.CallbackPorts),
 			allowed: "numbers from 1 to 65535; several are repeated or separated by commas",

@@ -4,7 +4,11 @@ import { createInterface } from "node:readline";
 
 import adyen from "@adyen/api-library";
 import hubspot from "@hubspot/api-client";
+import { LinearWebhookClient } from "@linear/sdk/webhooks";
 import { sign as signGitHub } from "@octokit/webhooks-methods";
+import { Paddle } from "@paddle/paddle-node-sdk";
+import slack from "@slack/bolt";
+import * as zoom from "@zoom/rivet/users";
 import braintree from "braintree";
 import * as standardwebhooks from "standardwebhooks";
 import Stripe from "stripe";
@@ -16,6 +20,9 @@ import whatsapp from "./node_modules/whatsapp/build/utils.js";
 
 const stripe = new Stripe("sk_test_1");
 const hmac = new adyen.hmacValidator();
+
+// Zoom's receiver logs each request, and standard output carries the answers.
+console.debug = () => {};
 
 // The libraries by name. `sign` returns what the provider would send: headers, body and, where the library has changed
 // it, the URL. `verify` returns false, or throws what `isRefusal` knows, if the library refuses a request.
@@ -39,6 +46,46 @@ const libraries = {
     verify: ({ secret, body, headers, seconds }) =>
       stripe.webhooks.constructEvent(body, headers["Stripe-Signature"], secret, undefined, undefined, seconds * 1000),
     isRefusal: (error) => error instanceof Stripe.errors.StripeSignatureVerificationError,
+  },
+  slack: {
+    verify: ({ secret, body, headers }) =>
+      slack.isValidSlackRequest({
+        signingSecret: secret,
+        body,
+        headers: {
+          "x-slack-signature": headers["X-Slack-Signature"],
+          "x-slack-request-timestamp": Number(headers["X-Slack-Request-Timestamp"]),
+        },
+      }),
+  },
+  paddle: {
+    verify: ({ secret, body, headers }) =>
+      new Paddle("unused").webhooks.isSignatureValid(body, secret, headers["Paddle-Signature"]),
+  },
+  zoom: {
+    verify: async ({ secret, body, headers }) => {
+      const receiver = new zoom.AwsLambdaReceiver({ webhooksSecretToken: secret });
+      const response = await receiver.start()({ headers, body }, {});
+      return response.statusCode === 200;
+    },
+  },
+  linear: {
+    verify: ({ secret, body, headers }) =>
+      new LinearWebhookClient(secret).verify(Buffer.from(body), headers["Linear-Signature"]),
+    isRefusal: (error) => error.message.startsWith("Invalid webhook"),
+  },
+  hubspot: {
+    verify: ({ secret, url, body, headers }) =>
+      hubspot.Signature.isValid({
+        method: "POST",
+        signatureVersion: "v3",
+        signature: headers["X-Hubspot-Signature-V3"],
+        timestamp: Number(headers["X-Hubspot-Request-Timestamp"]),
+        clientSecret: secret,
+        requestBody: body,
+        url,
+      }),
+    isRefusal: (error) => error.message.startsWith("Timestamp is invalid"),
   },
   standardwebhooks: standard(standardwebhooks, "webhook-"),
   svix: standard(svix, "svix-"),

@@ -285,6 +285,9 @@ func deliverEvents(s *settings.Node) error {
 	s.API.Destination = worker.Destination
 	s.API.Resume = worker.Resume
 	s.API.SendAgain = worker.SendAgain
+	if s.CallbackAllowListeners {
+		s.API.Listeners = worker.Listeners()
+	}
 	s.Cluster.OnLeader = func(ctx context.Context, n *cluster.Node) { worker.Run(ctx, n) }
 	return nil
 }

@@ -1,5 +1,5 @@
-// Package gatewaycmd has the two commands for webhooks. `syllecta source` manages sources with their destinations and
-// secrets, and `syllecta events` manages events.
+// Package gatewaycmd has the commands for webhooks. `syllecta source` manages sources with their destinations and secrets,
+// `syllecta events` manages events, and `syllecta listen` delivers them to a service that the cluster cannot reach.
 package gatewaycmd
 
 import (
@@ -10,5 +10,5 @@ import (
 
 // Commands returns the commands of this group.
 func Commands(t *cli.Terminal) []*cobra.Command {
-	return []*cobra.Command{newSource(t), newEvents(t)}
+	return []*cobra.Command{newSource(t), newEvents(t), newListen(t)}
 }

@@ -191,7 +191,7 @@ func newSourceCreate(f *cli.TenantFlags) *cobra.Command {
 	settings.addTo(cmd)
 	cli.CompleteFlag(cmd, "name", cobra.NoFileCompletions)
 	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
-		if err := settings.read(cmd, &spec.SourceSettings); err != nil {
+		if err := settings.read(f.Term, cmd, &spec.SourceSettings); err != nil {
 			return err
 		}
 		var err error
@@ -201,7 +201,7 @@ func newSourceCreate(f *cli.TenantFlags) *cobra.Command {
 		spec.Provider = providerName(args[0])
 		made, err := c.CreateSource(ctx, spec)
 		if err == nil && made.Raw {
-			f.Term.Note(rawAdvice)
+			adviseOnRaw(f.Term, made)
 		}
 		return reportSource(f, made, err)
 	})
@@ -224,17 +224,19 @@ func newSourceUpdate(f *cli.TenantFlags) *cobra.Command {
 	settings.addTo(cmd)
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
 		var change types.SourceChange
-		if err := settings.read(cmd, &change.SourceSettings); err != nil {
+		if err := settings.read(f.Term, cmd, &change.SourceSettings); err != nil {
 			return err
 		}
 		if err := needChange(cmd); err != nil {
 			return err
 		}
-		err := changeSource(f, change)(cmd, args)
-		if err == nil && settings.raw {
-			f.Term.Note(rawAdvice)
-		}
-		return err
+		return asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
+			changed, err := c.UpdateSource(ctx, id, change)
+			if err == nil && settings.raw {
+				adviseOnRaw(f.Term, changed)
+			}
+			return reportSource(f, changed, err)
+		})(cmd, args)
 	})
 	return cmd
 }
@@ -292,34 +294,6 @@ func newSourceDelete(f *cli.TenantFlags) *cobra.Command {
 	}
 }
 
-func newSourceTest(f *cli.TenantFlags) *cobra.Command {
-	return &cobra.Command{
-		Use:   "test SOURCE",
-		Short: "Send a test event through a source to its destination",
-		Long: "Send an event of the type " + webhook.TestType + ", signed with the source's secret as the provider would sign it. It is\n" +
-			"verified, stored and delivered like any other. Providers that sign with a private key cannot be tested.\n\n" +
-			"The test cannot check the secret: it signs and verifies with the same copy. Only a webhook of the provider shows that\n" +
-			"the secret is right; `source show` tells whether one was accepted or refused.",
-		Example: `  syllecta source test stripe --tenant shop
-  syllecta source test adyen/eu --tenant shop --json`,
-		Args:              cobra.ExactArgs(1),
-		ValidArgsFunction: cli.CompleteFirst(completeSources(f)),
-		RunE: asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
-			sent, err := c.TestSource(ctx, id)
-			return f.Print(sent, err, func() error {
-				show := sent.EventID
-				if f.Tenant() != "" {
-					show += " --tenant " + f.Tenant()
-				}
-				if err := f.Term.Say("the test event was accepted; see its attempts with: syllecta events show %s", show); err != nil {
-					return err
-				}
-				return f.Term.Say("it cannot check the secret: only a webhook of the provider shows that both have the same")
-			})
-		}),
-	}
-}
-
 // sourceFlags are the flags that set the fields of a source.
 type sourceFlags struct {
 	callbackURL    string
@@ -331,6 +305,7 @@ type sourceFlags struct {
 	retryDelays    []string
 	maxConcurrency int64
 	maxPerSecond   int64
+	resignFile     string
 	headers        headerFlags
 	routing        routingFlags
 }
@@ -352,9 +327,9 @@ func (m *sourceFlags) addTo(cmd *cobra.Command) {
 // addDestinationTo adds the flags for the fields that each destination has.
 func (m *sourceFlags) addDestinationTo(cmd *cobra.Command) {
 	flags := cmd.Flags()
-	flags.StringVar(&m.callbackURL, "callback-url", "", "`url` of the destination; without one, events are not delivered")
-	flags.StringSliceVar(&m.eventTypes, "event-types", nil,
-		"`patterns` of the types that the destination gets, such as 'invoice.*,refund.created'; \"\" is all")
+	flags.StringVar(&m.callbackURL, "callback-url", "", "`url` of the destination, or the word listener; without one, events are not delivered")
+	m.addEventTypesTo(cmd)
+	m.addResignTo(cmd)
 	flags.StringSliceVar(&m.retryDelays, "retry-delays", nil,
 		"`times` between the attempts to deliver, such as 5s,5m,1h; \"\" is the default schedule")
 	flags.Int64Var(&m.maxConcurrency, "max-concurrency", 0, "`number` of deliveries at a time; 0 is the default")
@@ -364,7 +339,7 @@ func (m *sourceFlags) addDestinationTo(cmd *cobra.Command) {
 
 	for _, name := range sourceFlagNames {
 		switch name {
-		case "raw", "no-headers", "dedupe", "header-file":
+		case "raw", "no-headers", "dedupe", "header-file", resignFlag:
 			continue // these flags take no value, have their own choices, or take a file
 		}
 		if flags.Lookup(name) != nil {
@@ -373,17 +348,25 @@ func (m *sourceFlags) addDestinationTo(cmd *cobra.Command) {
 	}
 }
 
+func (m *sourceFlags) addEventTypesTo(cmd *cobra.Command) {
+	cmd.Flags().StringSliceVar(&m.eventTypes, "event-types", nil,
+		"`patterns` of the types that the destination gets, such as 'invoice.*,refund.created'; \"\" is all")
+}
+
 var dedupeRules = []string{"auto", "id", "content", "off"}
 
 // sourceFlagNames are the names of all sourceFlags. The subcommands for destinations have only some of these flags.
 var sourceFlagNames = []string{
 	"callback-url", "event-types", "options", "raw", "dedupe", "dedupe-window", "retry-delays", "max-concurrency", "max-per-second",
-	"header-file", "header", "no-headers", "filter", "order-by", "timeout",
+	"header-file", "header", "no-headers", "filter", "order-by", "timeout", resignFlag,
 }
 
 // read checks the flags that were given, and copies their values.
-func (m *sourceFlags) read(cmd *cobra.Command, to *types.SourceSettings) (err error) {
+func (m *sourceFlags) read(t *cli.Terminal, cmd *cobra.Command, to *types.SourceSettings) (err error) {
 	if err := m.check(cmd); err != nil {
+		return err
+	}
+	if to.ResignSecret, err = m.readResignSecret(t, cmd); err != nil {
 		return err
 	}
 	if to.Headers, to.TimeoutSeconds, err = m.headers.read(cmd); err != nil {

@@ -81,10 +81,10 @@ func newDestinationAdd(f *cli.TenantFlags) *cobra.Command {
 		"with roll-signing-secret. The destination gets the events that arrive from now on."
 	cmd.ValidArgsFunction = cli.CompleteFirst(completeSources(f))
 	flags.addDestinationTo(cmd)
-	cmd.Flags().Lookup("callback-url").Usage = "`url` of the destination (required)"
+	cmd.Flags().Lookup("callback-url").Usage = "`url` of the destination, or the word listener (required)"
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
 		var given types.SourceSettings
-		if err := flags.read(cmd, &given); err != nil {
+		if err := flags.read(f.Term, cmd, &given); err != nil {
 			return err
 		}
 		if flags.callbackURL == "" {
@@ -103,10 +103,10 @@ func newDestinationUpdate(f *cli.TenantFlags) *cobra.Command {
 	cmd := destinationVerb(f, "update", "Change a destination; only the values that are given change",
 		" --event-types 'invoice.*,refund.*'")
 	flags.addDestinationTo(cmd)
-	cmd.Flags().Lookup("callback-url").Usage = "`url` of the destination"
+	cmd.Flags().Lookup("callback-url").Usage = "`url` of the destination, or the word listener"
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
 		var given types.SourceSettings
-		if err := flags.read(cmd, &given); err != nil {
+		if err := flags.read(f.Term, cmd, &given); err != nil {
 			return err
 		}
 		if err := needChange(cmd); err != nil {

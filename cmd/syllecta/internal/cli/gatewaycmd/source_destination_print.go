@@ -11,6 +11,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/fsm"
 )
 
 // destinationTable returns a table with one line for each destination.
@@ -19,6 +20,9 @@ func destinationTable(t *cli.Terminal, list []types.Destination) table.Writer {
 	for i := range list {
 		x := list[i].AsSource()
 		r := cli.Row(list[i].Name, "", "", strconv.FormatInt(x.Delivery.Queued, 10), takenText(x), x.CallbackURL)
+		if x.CallbackURL == fsm.ListenerURL {
+			r[5] = x.Delivery.ListenerText()
+		}
 		r[1], r[2] = stateCells(t, x)
 		w.AppendRow(r)
 	}

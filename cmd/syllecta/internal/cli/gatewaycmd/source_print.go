@@ -14,6 +14,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/deliverydefaults"
 )
 
@@ -77,12 +78,11 @@ func stateWithReason(x *types.Source) string {
 }
 
 func urlText(x *types.Source) string {
+	if x.CallbackURL == fsm.ListenerURL {
+		return x.Delivery.ListenerText()
+	}
 	return cmp.Or(x.CallbackURL, "none: events are kept, and not delivered")
 }
-
-// rawAdvice is shown when a source begins to deliver the provider's own bytes and headers.
-const rawAdvice = "with --raw, verify Syllecta's webhook-signature with the signing secret, and not the provider's signature, " +
-	"which a late delivery or a replay can fail. The svix library prefers forwarded svix-* headers, so pass it only the webhook-* headers"
 
 // reportSource prints a source, and its signing secret if the response contains it.
 func reportSource(f *cli.TenantFlags, x *types.Source, err error) error {
@@ -144,11 +144,15 @@ func printSource(t *cli.Terminal, x *types.Source) error {
 
 // attemptLines returns the settings of a destination's attempts.
 func attemptLines(x *types.Source) [][2]string {
-	return append([][2]string{
+	lines := [][2]string{
 		{"retries after", retryText(x)},
 		{"deliveries at a time", cli.LimitOr(x.MaxConcurrency, fmt.Sprint(deliverydefaults.Concurrency, " (default)"))},
 		{"deliveries per second", cli.LimitOr(x.MaxPerSecond, "no limit (default)")},
-	}, headerLines(x.HeaderNames, x.TimeoutSeconds)...)
+	}
+	if x.Resigns {
+		lines = append(lines, [2]string{"provider's signature", "made afresh for each attempt"})
+	}
+	return append(lines, headerLines(x.HeaderNames, x.TimeoutSeconds)...)
 }
 
 func timeLines(x *types.Source) [][2]string {
@@ -162,8 +166,8 @@ func printWithSigning(t *cli.Terminal, w table.Writer, x *types.Source) error {
 		w.AppendRow(cli.Row("old signing secret", "signs beside the new one until "+x.PreviousSigningSecretEndsAt.String()))
 	}
 	err := t.PrintTable(w)
-	if err == nil && len(x.Destinations) > 0 {
-		err = printPart(t, destinationTable(t, x.Destinations))
+	if all := slices.Concat(x.Destinations, x.TemporaryDestinations); err == nil && len(all) > 0 {
+		err = printPart(t, destinationTable(t, all))
 	}
 	if err != nil || x.SigningSecret == "" {
 		return err

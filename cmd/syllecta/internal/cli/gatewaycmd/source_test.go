@@ -190,7 +190,7 @@ func TestSourceVerbs(t *testing.T) {
 		{"source update src_1 --tenant shop --raw=false --retry-delays= --options {} --json", []string{change +
 			`{"options":{},"raw":false,"retryDelaysSeconds":[]}`}, stripeSource + "\n", "", cli.ExitOK},
 		{"source update src_1 --tenant shop", nil, "", "nothing to change: give --callback-url, --event-types, --options, --raw, --dedupe, " +
-			"--dedupe-window, --retry-delays, --max-concurrency, --max-per-second, --header-file, --header, --no-headers, --filter, --order-by or --timeout", cli.ExitUsage},
+			"--dedupe-window, --retry-delays, --max-concurrency, --max-per-second, --header-file, --header, --no-headers, --filter, --order-by, --timeout or --resign-secret-file", cli.ExitUsage},
 		{"source enable src_1 --tenant shop", []string{change + `{"enabled":true}`}, stripeMembers, "", cli.ExitOK},
 		{"source disable github/ci --tenant shop --json", []string{listShop,
 			"PATCH " + shopSources + `/src_2 {"enabled":false}`}, githubSource + "\n", "", cli.ExitOK},

@@ -1,0 +1,127 @@
+package gatewayapi_test
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/syllecta/syllecta/api"
+	"github.com/syllecta/syllecta/api/internal/apitest"
+	"github.com/syllecta/syllecta/api/internal/listeners"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+const destinationsPath = fannedSource + "/destinations"
+
+func gatewayAtLevel9(t *testing.T, change func(*api.Config)) *apitest.Gateway {
+	g := apitest.NewGateway(t, change)
+	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
+	return g
+}
+
+func wantRefusal(t *testing.T, g *apitest.Gateway, method, path, body string, kind *problem.Kind, words string) {
+	t.Helper()
+	w := apitest.Call(t, g.Server, method, path, body, apitest.AsTenant(g.Key))
+	if got := apitest.WantProblem(t, w, kind); !strings.Contains(got, words) {
+		t.Errorf("%s %s %s: got %s, want it to say %q", method, path, body, got, words)
+	}
+}
+
+func TestRefusalOfListenersNamesTheSetting(t *testing.T) {
+	t.Parallel()
+	g := gatewayAtLevel9(t, func(c *api.Config) { c.Listeners = nil })
+	const setting = "callback_allow_listeners"
+	wantRefusal(t, g, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"listener"}`, problem.Forbidden, setting)
+	wantRefusal(t, g, "PATCH", fannedSource, `{"callbackUrl":"listener"}`, problem.Forbidden, setting)
+	wantRefusal(t, g, "POST", destinationsPath+"/default/listen", `{}`, problem.Forbidden, setting)
+}
+
+func TestListenersAndURLsExcludeEachOther(t *testing.T) {
+	t.Parallel()
+	g := gatewayAtLevel9(t, nil)
+	wantRefusal(t, g, "POST", destinationsPath+"/default/listen", `{}`, problem.Conflict, "not made for listeners")
+	wantRefusal(t, g, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"https://a.example"}`, problem.InvalidField, "temporary")
+
+	for _, url := range []string{"listener", "https://a.example"} {
+		apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"headers":{"X-Api-Key":"secret"}}`)
+		changed := apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"callbackUrl":"`+url+`"}`)
+		wantEqual(t, "headers that the change to "+url+" clears", fmt.Sprint(changed.ClearedHeaders, changed.HeaderNames), "[X-Api-Key] []")
+	}
+}
+
+func TestFeaturesOfLevel9WaitForIt(t *testing.T) {
+	t.Parallel()
+	g := apitest.NewGateway(t, nil)
+	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level8, Version: "0.8.0"})
+	wantRefusal(t, g, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"listener"}`, problem.UpgradePending, "9")
+	wantRefusal(t, g, "PATCH", fannedSource, `{"raw":true,"resignSecret":"whsec_a"}`, problem.UpgradePending, "9")
+	wantRefusal(t, g, "POST", destinationsPath+"/default/test", `{"body":"e30="}`, problem.UpgradePending, "9")
+}
+
+func TestWaitingListenersAreBounded(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		hub := new(listeners.Hub)
+		g := gatewayAtLevel9(t, func(c *api.Config) { c.Listeners, c.MaxConnections = hub, 64 })
+		apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"callbackUrl":"listener"}`)
+		term, stepDown := context.WithCancel(t.Context())
+		defer stepDown()
+		go hub.Run(term, g.Node)
+		synctest.Wait()
+
+		const path, limit = destinationsPath + "/default/listen", 4
+		statuses := make(chan int)
+		for range limit {
+			go func() { statuses <- apitest.Call(t, g.Server, "POST", path, "", apitest.AsTenant(g.Key)).Code }()
+		}
+		synctest.Wait()
+		wantEqual(t, "connected", apitest.Ask[types.Source](t, g, "GET", fannedSource, "").Delivery.ListenerConnected, true)
+		wantRefusal(t, g, "POST", path, `{}`, problem.Busy, "too many listeners")
+		claim := apitest.Call(t, g.Server, "POST", "/v1/record", `{"scope":"s","key":"k"}`, apitest.AsTenant(g.Key))
+		wantEqual(t, "the status of a claim", claim.Code, 200)
+		for range limit {
+			wantEqual(t, "the status after the wait", <-statuses, 200)
+		}
+	})
+}
+
+func TestResignSecretIsChecked(t *testing.T) {
+	t.Parallel()
+	g := gatewayAtLevel9(t, nil)
+	wantRefusal(t, g, "PATCH", fannedSource, `{"resignSecret":"whsec_a"}`, problem.InvalidField, "needs a source with raw")
+	for provider, reason := range map[string]string{"github": "signs no time", "telegram": "signs nothing", "sendgrid": "private key"} {
+		body := `{"provider":"` + provider + `","raw":true,"resignSecret":"whsec_a"}`
+		wantRefusal(t, g, "POST", "/v1/sources", body, problem.InvalidField, reason)
+	}
+
+	made := apitest.Call(t, g.Server, "POST", "/v1/sources", `{"provider":"slack","raw":true,"resignSecret":"canary"}`, apitest.AsTenant(g.Key))
+	if body := made.Body.String(); !strings.Contains(body, `"resigns":true`) || strings.Contains(body, "canary") {
+		t.Errorf("the new source is %s", body)
+	}
+	apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"raw":true,"resignSecret":"whsec_a"}`)
+	wantEqual(t, "resigns after the removal", apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"resignSecret":""}`).Resigns, false)
+}
+
+func TestOwnPayloadReachesOneDestinationEachTime(t *testing.T) {
+	t.Parallel()
+	g := newFannedGateway(t)
+	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
+	webhook := apitest.StripeEvent("evt_1", "order.made")
+	for range 2 {
+		body := `{"body":"` + base64.StdEncoding.EncodeToString([]byte(webhook)) + `"}`
+		apitest.Ask[types.TestEvent](t, g, "POST", destinationsPath+"/billing/test", body)
+	}
+	g.Post(t, apitest.StripeRoute, webhook)
+
+	got := map[string]int{}
+	for _, e := range g.Events() {
+		isSigned := g.Stored(t, e).Headers.Get("Stripe-Signature") != ""
+		got[fmt.Sprintf("%s %s, test %t, signed %t", e.Destination, e.Status, e.Synthetic, isSigned)]++
+	}
+	wantEqual(t, "events", fmt.Sprint(got), "map[billing queued, test true, signed false:2 default queued, test false, signed true:1]")
+}

@@ -1,0 +1,70 @@
+package gatewayapi
+
+import (
+	"context"
+	"encoding/base64"
+	"strings"
+
+	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/fsm"
+)
+
+const (
+	// ownPayloadPrefix begins the provider's id of a test event with a user's own payload.
+	ownPayloadPrefix = "test_own_"
+	// ownPayloadBodyBytes is enough for a payload of webhookBodyBytes in Base64.
+	ownPayloadBodyBytes = webhookBodyBytes*4/3 + pipeline.SmallBodyBytes
+)
+
+// isForOneDestination reports whether an event is a test or a copy that no other destination may get by a replay.
+func isForOneDestination(e *fsm.Event) bool {
+	return e.Temporary() || e.Synthetic && strings.HasPrefix(e.ProviderID, ownPayloadPrefix)
+}
+
+// testDestination delivers a payload of your own to one destination, regardless of its eventTypes and filter. The event is
+// synthetic, and has a new id each time. It is never signed with the source's secrets.
+func testDestination(ctx context.Context, req *request, in types.TestPayload) (*types.TestEvent, error) {
+	body, err := base64.StdEncoding.DecodeString(in.Body)
+	if err != nil {
+		return nil, problem.InvalidField.New("body is not Base64")
+	}
+	if err := req.RequireLevel(ctx, fsm.Level9, "a test with a payload"); err != nil {
+		return nil, err
+	}
+	t, to, err := req.source(ctx)
+	switch {
+	case err != nil:
+		return nil, err
+	case to.Provider == fsm.OwnProvider:
+		return nil, problem.Conflict.New("the source of %s receives no webhooks; nothing was sent", to.Provider)
+	case to.CallbackURL == "":
+		return nil, problem.Conflict.New("the destination has no callbackUrl; nothing was sent")
+	}
+	source := req.Node().Directory().Source(t.ID, to.OriginID())
+	if source == nil {
+		return nil, noSuchSource()
+	}
+	key, p := req.dataKey(t.ID)
+	if p != nil {
+		return nil, p
+	}
+
+	adapter, _ := sourceToValidate(source) // the options were checked before they were stored
+	request, event, err := webhook.ReadTestPayload(adapter, body, ownPayloadPrefix+req.ID(), in.Type, req.Now())
+	if err != nil {
+		return nil, problem.InvalidField.New("body is no webhook of %s: %s", source.Provider, adapterErrorText(err))
+	}
+	test := &ingress{
+		tenant: t, source: source, to: to.ID, request: request, kept: keptFields(request.Header),
+		synthetic: true, compresses: true, seed: req.ID(),
+	}
+	events := []webhook.Event{event}
+	results, err := pipeline.FromLeader(ctx, &req.Caller, func() ([]fsm.Result, error) { return req.storeEvents(ctx, test, key, events) })
+	if err != nil {
+		return nil, err
+	}
+	return &types.TestEvent{OK: true, EventID: simulatedEventOf(&event, &results[0]).ID}, nil
+}

@@ -1,0 +1,66 @@
+package listeners
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/ctxtime"
+)
+
+const (
+	// expiresAfter is how long a temporary destination lasts without a listener. A new leader counts that time anew.
+	expiresAfter = 10 * time.Minute
+	checkEvery   = 15 * time.Second
+)
+
+// Node has the methods of *cluster.Node that a Hub uses.
+type Node interface {
+	Directory() *fsm.Directory
+	Propose(ctx context.Context, calls ...cluster.Call) ([]fsm.Result, cluster.Receipt, error)
+}
+
+// Run serves listeners, and removes the temporary destinations that have none, until ctx ends. The caller must end ctx when the node
+// steps down as leader. Calls of Run must not overlap.
+func (h *Hub) Run(ctx context.Context, node Node) {
+	h.locked(func() {
+		h.term = ctx
+		h.lines = make(map[key]*line)
+	})
+	defer h.locked(func() { h.lines = nil })
+
+	for ctxtime.Sleep(ctx, checkEvery) {
+		directory := node.Directory()
+		h.locked(func() {
+			maps.DeleteFunc(h.lines, func(id key, l *line) bool {
+				return directory.Source(id.tenant, id.publicID) == nil && !l.isConnected()
+			})
+		})
+		for _, s := range directory.TemporaryDestinations(nil) {
+			if h.isAbandoned(s) {
+				remove(ctx, node, s)
+			}
+		}
+	}
+}
+
+func (h *Hub) isAbandoned(s *fsm.Source) (isAbandoned bool) {
+	h.withLine(s, func(l *line) {
+		isAbandoned = !l.isConnected() && min(time.Since(l.seenAt), time.Since(l.openedAt)) >= expiresAfter
+	})
+	return isAbandoned
+}
+
+// remove removes a temporary destination, in as many steps as its events need. After an error, the next check begins again.
+func remove(ctx context.Context, node Node, s *fsm.Source) {
+	ctx, cancel := context.WithTimeout(ctx, checkEvery)
+	defer cancel()
+	for {
+		results, _, err := node.Propose(ctx, cluster.Call{Command: fsm.ForceDelete{Tenant: s.Tenant, PublicID: s.PublicID}})
+		if err != nil || results[0].Outcome != fsm.EventsChanged {
+			return
+		}
+	}
+}

@@ -1,0 +1,52 @@
+package webhook
+
+import (
+	"cmp"
+	"errors"
+	"testing"
+	"time"
+)
+
+// The body of each provider's test event stands for a payload that a user has saved. No secret is needed to read it.
+func TestOwnPayloadOfEachProvider(t *testing.T) {
+	t.Parallel()
+	at := time.Unix(1_800_000_000, 0)
+	bodies := map[string]string{
+		"paypal":   `{"id":"WH-1","event_type":"PAYMENT.CAPTURE.COMPLETED","resource":{}}`,
+		"sendgrid": `[{"sg_event_id":"1","event":"delivered"}]`,
+		"discord":  `{"id":"1","type":2,"application_id":"2"}`,
+	}
+	for _, p := range Providers() {
+		if p.CanTest() {
+			special := map[string]string{"braintree": "public|00ff", "postmark": "user:00ff", "meta": "00ff|verify"}
+			source := withSecret(p.Name, cmp.Or(special[p.Name], "00ff00ff00ff"))
+			r, err := TestRequest(source, "test_1", "https://in.example/", at)
+			if err != nil {
+				t.Fatalf("%s: %v", p.Name, err)
+			}
+			bodies[p.Name] = string(r.Body)
+		}
+	}
+	for provider, body := range bodies {
+		r, e, err := ReadTestPayload(Source{Provider: provider}, []byte(body), "own_1", "invoice.paid", at)
+		if err != nil || e.ID != "own_1" || e.RawType != "invoice.paid" || string(r.Body) != body {
+			t.Errorf("%s: the event is %+v, and the error %v", provider, e, err)
+		}
+	}
+}
+
+func TestOwnPayloadKeepsItsType(t *testing.T) {
+	t.Parallel()
+	stripe := Source{Provider: "stripe"}
+	_, e, err := ReadTestPayload(stripe, []byte(`{"id":"evt_real","type":"payment_intent.succeeded"}`), "own_1", "", time.Now())
+	if err != nil || e.ID != "own_1" || e.RawType != "payment_intent.succeeded" || e.Type != "payment.succeeded" {
+		t.Errorf("the event is %+v, and the error %v", e, err)
+	}
+	_, e, err = ReadTestPayload(stripe, []byte(`{"type":"invoice.paid"}`), "own_1", "", time.Now())
+	if err != nil || e.RawType != "invoice.paid" {
+		t.Errorf("without an id, the event is %+v, and the error %v", e, err)
+	}
+	if _, _, err := ReadTestPayload(stripe, []byte(`{"id":`), "own_1", "", time.Now()); !errors.Is(err, ErrUnreadable) {
+		t.Errorf("for broken JSON, the error is %v, want ErrUnreadable", err)
+	}
+}

@@ -1,0 +1,48 @@
+package gatewaycmd
+
+import (
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+)
+
+const resignFlag = "resign-secret-file"
+
+func (m *sourceFlags) addResignTo(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&m.resignFile, resignFlag, "",
+		"`file` with a secret in the provider's format, which signs each attempt of a raw source afresh; \"\" removes it")
+}
+
+// readResignSecret returns nil if the flag was not given.
+func (m *sourceFlags) readResignSecret(t *cli.Terminal, cmd *cobra.Command) (*string, error) {
+	if m.resignFile == "" {
+		return cli.IfGiven(cmd, resignFlag, new("")), nil
+	}
+	secretFiles, _ := cmd.Flags().GetStringArray("secret-file") // none if the command lacks the flag
+	if m.resignFile == "-" && (m.headers.file == "-" || slices.Contains(secretFiles, "-")) {
+		return nil, cli.UsageErrorf("--%s: standard input can be read only once", resignFlag)
+	}
+	secrets, err := readSourceSecrets(t, []string{m.resignFile})
+	if err != nil {
+		return nil, err
+	}
+	return &secrets[0], nil
+}
+
+// adviseOnRaw tells which signature to verify, when a source begins to deliver the provider's own bytes and headers.
+func adviseOnRaw(t *cli.Terminal, x *types.Source) {
+	if x.Resigns {
+		return
+	}
+	t.Note("with --raw, verify Syllecta's webhook-signature with the signing secret, and not the provider's signature, " +
+		"which a late delivery or a replay can fail. The svix library prefers forwarded svix-* headers, so pass it only the webhook-* headers")
+	adapter := webhook.Source{Provider: x.Provider, HMAC: (*webhook.HMAC)(x.Options.HMAC), Token: (*webhook.Token)(x.Options.Token)}
+	if webhook.CheckResign(adapter) == nil {
+		t.Note("if your framework verifies the provider's signature, give its secret with --" + resignFlag +
+			", and each attempt is signed afresh")
+	}
+}

@@ -1,0 +1,108 @@
+package gatewaycmd
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"os"
+	"slices"
+
+	"github.com/spf13/cobra"
+
+	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/input"
+)
+
+// maxTestPayloadBytes bounds a user's own payload, as the API does.
+const maxTestPayloadBytes = 1 << 20
+
+func newSourceTest(f *cli.TenantFlags) *cobra.Command {
+	var file, destination string
+	var payload types.TestPayload
+	cmd := &cobra.Command{
+		Use:   "test SOURCE",
+		Short: "Send a test event through a source to its destination",
+		Long: "Send an event of the type " + webhook.TestType + ", signed with the source's secret as the provider would sign it. It is\n" +
+			"verified, stored and delivered like any other. Providers that sign with a private key cannot be tested.\n\n" +
+			"The test cannot check the secret: it signs and verifies with the same copy. Only a webhook of the provider shows that\n" +
+			"the secret is right; `source show` tells whether one was accepted or refused.\n\n" +
+			"With --file, send a payload of your own to the one destination that you name. That works for every provider. The event\n" +
+			"is marked as a test, has a new id each time, and is not signed with the source's secrets.",
+		Example: `  syllecta source test stripe --tenant shop
+  syllecta source test stripe --tenant shop --file invoice-paid.json --destination default
+  syllecta source test adyen/eu --tenant shop --json`,
+		Args:              cobra.ExactArgs(1),
+		ValidArgsFunction: cli.CompleteFirst(completeSources(f)),
+	}
+	cmd.Flags().StringVar(&file, "file", "", "`file` with the body of a webhook, up to 1 MiB; - is standard input")
+	cmd.Flags().StringVar(&destination, "destination", "", "`name` of the destination that gets the --file, such as default")
+	cmd.Flags().StringVar(&payload.Type, "type", "", "`type` of the event in the --file, if the provider names it in a header")
+	cli.CompleteFlag(cmd, "destination", cobra.NoFileCompletions)
+	cli.CompleteFlag(cmd, "type", cobra.NoFileCompletions)
+
+	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
+		if !slices.ContainsFunc([]string{"file", "destination", "type"}, cmd.Flags().Changed) {
+			return sendEmptyTest(f)(cmd, args)
+		}
+		if file == "" || destination == "" {
+			return cli.UsageErrorf("a payload of your own needs --file and --destination; a source's first destination is called default")
+		}
+		body, err := readTestPayload(f.Term, file)
+		if err != nil {
+			return err
+		}
+		payload.Body = base64.StdEncoding.EncodeToString(body)
+		return asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
+			f.HintAtList("destinations", "source destination list "+args[0])
+			sent, err := c.TestDestination(ctx, id, destination, payload)
+			return f.Print(sent, err, func() error { return sayAccepted(f, sent) })
+		})(cmd, args)
+	})
+	return cmd
+}
+
+func sendEmptyTest(f *cli.TenantFlags) cli.RunE {
+	return asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
+		sent, err := c.TestSource(ctx, id)
+		return f.Print(sent, err, func() error {
+			if err := sayAccepted(f, sent); err != nil {
+				return err
+			}
+			return f.Term.Say("it cannot check the secret: only a webhook of the provider shows that both have the same")
+		})
+	})
+}
+
+func sayAccepted(f *cli.TenantFlags, sent *types.TestEvent) error {
+	show := sent.EventID
+	if f.Tenant() != "" {
+		show += " --tenant " + f.Tenant()
+	}
+	return f.Term.Say("the test event was accepted; see its attempts with: syllecta events show %s", show)
+}
+
+// readTestPayload reads the value of --file. It undoes the byte order mark or the UTF-16 of an editor, which no provider sends.
+func readTestPayload(t *cli.Terminal, file string) ([]byte, error) {
+	from := t.In
+	if file != "-" {
+		opened, err := os.Open(file)
+		if err != nil {
+			return nil, cli.UsageErrorf("--file: %w", err)
+		}
+		defer opened.Close()
+		from = opened
+	}
+	body, err := input.Read(from, maxTestPayloadBytes)
+	switch {
+	case errors.Is(err, input.ErrTooLong):
+		return nil, cli.UsageErrorf("--file: it is larger than 1 MiB")
+	case err != nil:
+		return nil, cli.UsageErrorf("--file: %w", err)
+	case len(body) == 0:
+		return nil, cli.UsageErrorf("--file: it is empty")
+	}
+	return body, nil
+}

@@ -1,0 +1,125 @@
+package fsm
+
+import (
+	"slices"
+	"strings"
+)
+
+// A temporary destination gives a developer copies of a source's webhooks. It must not affect the source's other destinations, so
+// it stands outside of everything that they share:
+//
+//   - The Directory lists it apart from the tenant's sources. So it has no quota, causes no warning, and is no taker of a webhook.
+//   - Its events have no dedupe records, and count in no total of the tenant. Only the limits below apply to them.
+//
+// Temporary destinations need Level9.
+
+// ListenerURL is the CallbackURL of a destination whose attempts are fetched by listeners. It needs Level9.
+const ListenerURL = "listener"
+
+// TemporaryPrefix begins the name of each temporary destination. No other name has an underscore.
+const TemporaryPrefix = "listen_"
+
+// Limits of temporary destinations. Beyond the limits of its events, such a destination drops its oldest ones.
+const (
+	MaxTemporaryDestinations = 20 // per tenant
+	MaxTemporaryEvents       = 10_000
+	MaxTemporaryBytes        = 32 << 20
+)
+
+// Temporary reports whether s is a temporary destination.
+func (s *Source) Temporary() bool { return strings.HasPrefix(s.Destination, TemporaryPrefix) }
+
+// Temporary reports whether the event belongs to a temporary destination.
+func (e *Event) Temporary() bool { return strings.HasPrefix(e.Destination, TemporaryPrefix) }
+
+// TemporaryDestinations returns the temporary destinations of a source in order of creation, or with nil those of all sources.
+func (d *Directory) TemporaryDestinations(source *Source) (found []*Source) {
+	if source == nil {
+		for _, t := range d.tenants {
+			found = append(found, d.temporary[t.ID]...)
+		}
+		return found
+	}
+	for _, s := range d.temporary[source.Tenant] {
+		if s.Parent == source.PublicID {
+			found = append(found, s)
+		}
+	}
+	return found
+}
+
+// refuseTemporary is refuseDestination for a temporary destination of parent.
+func (d *Directory) refuseTemporary(s, parent *Source) Result {
+	sameName := func(other *Source) bool { return other.Destination == s.Destination }
+	switch {
+	case parent.Provider == OwnProvider || slices.ContainsFunc(d.TemporaryDestinations(parent), sameName):
+		return Result{Outcome: Conflict}
+	case len(d.temporary[s.Tenant]) >= MaxTemporaryDestinations:
+		return Result{Outcome: LimitReached, Limit: MaxTemporaryDestinations}
+	}
+	return Result{}
+}
+
+// copyToTemporaries gives a new webhook to those temporary destinations of its source that take it.
+func (m *Machine) copyToTemporaries(c *AcceptEvent, source *Source) {
+	for _, s := range m.directory.TemporaryDestinations(source) {
+		if s.Takes(c.kind(), c.Refused) {
+			m.keepTemporary(*c, s)
+		}
+	}
+}
+
+// keepTemporary stores a webhook as an event of the temporary destination s. It cannot fail, because it drops that destination's
+// oldest events until the new one fits.
+func (m *Machine) keepTemporary(c AcceptEvent, s *Source) *Event {
+	c.Source = s.ID
+	e := m.newEvent(&c, s, s.Destination)
+	exceedsLimits := func() bool {
+		own := m.events.sources[s.ID]
+		return own.count() >= MaxTemporaryEvents || own.count() > 0 && own.bytes+e.size() > MaxTemporaryBytes
+	}
+	for exceedsLimits() {
+		m.events.remove(m.events.first(queueOf(kindParked, s.ID)))
+	}
+	m.keepEvent(e)
+	return e
+}
+
+// removeTemporary is ForceDelete for a temporary destination, which takes its events with it.
+func (m *Machine) removeTemporary(s *Source) Result {
+	r := Result{Outcome: EventsChanged}
+	for ; r.Count < MaxEventsPerCommand && m.events.waiting(s.ID) > 0; r.Count++ {
+		m.events.remove(m.events.first(queueOf(kindParked, s.ID)))
+	}
+	if m.events.waiting(s.ID) == 0 {
+		m.removeSource(s)
+		r.Outcome = OK
+	}
+	return r
+}
+
+// temporaryQueueKeys is queueKeys for an event of a temporary destination. The queue kindParked lists all of that destination's
+// events, whatever their status, and no queue of the tenant lists them.
+func temporaryQueueKeys(e *Event) [][]byte {
+	next := sweepQueue.key(uint64(e.SweepAtMs))
+	if e.Status == EventQueued {
+		next = queueOf(kindDue, e.Source).key(uint64(e.NextAtMs))
+	}
+	return [][]byte{appendRef(next, e), appendRef(queueOf(kindParked, e.Source).key(), e)}
+}
+
+// addTemporaryToTotals is addToTotals for an event of a temporary destination. A settled event counts as held, so that the
+// destination's totals cover all of its events.
+func (s *eventStore) addTemporaryToTotals(e *Event, sign int64) {
+	more := sourceTotals{bytes: sign * e.size()}
+	switch e.Status {
+	case EventQueued:
+		more.queued = sign
+		more.queuedBytes = more.bytes
+	case EventFailed:
+		more.failed = sign
+	default:
+		more.held = sign
+	}
+	s.addToSource(e.Source, more)
+}
