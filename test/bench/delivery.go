@@ -53,8 +53,11 @@ func startGateway(ctx context.Context, s *syllecta, dir string, progress io.Writ
 	for _, url := range urls {
 		ports = append(ports, portOf(strings.TrimPrefix(url, "http://")))
 	}
-	n, err := startLoneNode(ctx, s, dir, progress,
-		"--kek-file="+kek, "--callback-allow-cidr=127.0.0.0/8", "--callback-ports="+strings.Join(ports, ","))
+	args := []string{"--kek-file=" + kek, "--callback-allow-cidr=127.0.0.0/8", "--callback-ports=" + strings.Join(ports, ",")}
+	if s.hasListeners(ctx) {
+		args = append(args, "--callback-allow-listeners")
+	}
+	n, err := startLoneNode(ctx, s, dir, progress, args...)
 	if err != nil {
 		return nil, err
 	}
@@ -98,21 +101,31 @@ func (g *gateway) enable(ctx context.Context, enabled bool, sources ...*types.So
 	return nil
 }
 
-// measureDrain times the delivery of a backlog to a fast receiver, with the default concurrency and with the largest.
+// measureDrain times the delivery of a backlog to a fast receiver, with the default concurrency and with the largest. It does so
+// directly, and then through a listener.
 func measureDrain(ctx context.Context, s *syllecta, o options, dir string, out, progress io.Writer) error {
 	for _, concurrency := range []int64{4, 100} {
-		rate, cpuMicros, err := drainOnce(ctx, s, dir, progress, o.drain, concurrency)
+		rate, cpuMicros, err := drainOnce(ctx, s, dir, progress, o.drain, concurrency, false)
 		if err != nil {
 			return err
 		}
 		fmt.Fprintf(out, "%s drains %d events, %d at a time: %.0f a second, for %.0f µs of CPU each.\n",
 			s.name(), o.drain, concurrency, rate, cpuMicros)
+		if !s.hasListeners(ctx) {
+			continue
+		}
+		listened, cpuMicros, err := drainOnce(ctx, s, dir, progress, o.drain, concurrency, true)
+		if err != nil {
+			return err
+		}
+		fmt.Fprintf(out, "Through a listener: %.0f a second, %.2f times as fast, for %.0f µs of CPU each in the node and the listener.\n",
+			listened, listened/rate, cpuMicros)
 	}
 	return nil
 }
 
 func drainOnce(
-	ctx context.Context, s *syllecta, dir string, progress io.Writer, events int, concurrency int64,
+	ctx context.Context, s *syllecta, dir string, progress io.Writer, events int, concurrency int64, viaListener bool,
 ) (rate, cpuMicros float64, err error) {
 	d := &destination{seen: make([]atomic.Bool, events)}
 	d.up.Store(true)
@@ -123,21 +136,35 @@ func drainOnce(
 		return 0, 0, err
 	}
 	defer g.stop()
-	source, err := g.hold(ctx, "fast", service.URL, concurrency, events)
+	url := service.URL
+	if viaListener {
+		url = "listener"
+	}
+	source, err := g.hold(ctx, "fast", url, concurrency, events)
 	if err != nil {
 		return 0, 0, err
 	}
-	before, errBefore := g.footprint()
+	processes := slices.Clone(g.servers)
+	if viaListener {
+		listener, err := g.startListener(ctx, s, source, service.URL)
+		if err != nil {
+			return 0, 0, err
+		}
+		defer stopAll([]*server{listener})
+		processes = append(processes, listener)
+	}
+
+	before, errBefore := cpuOf(processes)
 	began := time.Now()
 	if err := errors.Join(errBefore, g.enable(ctx, true, source)); err != nil {
 		return 0, 0, err
 	}
 	err = d.drain(ctx)
 	took := time.Since(began)
-	after, errAfter := g.footprint()
+	after, errAfter := cpuOf(processes)
 
 	rate = float64(events) / took.Seconds()
-	cpuMicros = float64((after.cpu - before.cpu).Microseconds()) / float64(events)
+	cpuMicros = float64((after - before).Microseconds()) / float64(events)
 	return rate, cpuMicros, errors.Join(err, errAfter)
 }
 
