@@ -56,6 +56,8 @@ const (
 	TypeForceDelete   CommandType = 71
 
 	TypeWarnOfOutage CommandType = 80
+
+	TypeRemoveTemporary CommandType = 90
 )
 
 // Command is one requested change of the state. Its effect depends only on the state and the timestamp with which it is
@@ -173,5 +175,7 @@ func init() {
 		TypeForceDelete:   {decode: decodeForceDelete, byActor: true, erases: true},
 
 		TypeWarnOfOutage: {decode: decodeWarnOfOutage},
+
+		TypeRemoveTemporary: {decode: decodeRemoveTemporary},
 	}
 }

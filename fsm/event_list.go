@@ -17,6 +17,8 @@ type EventQuery struct {
 	// destination.
 	Destination string
 	Unmatched   bool
+	// OnlyLasting leaves out the events of temporary destinations, unless Destination names one.
+	OnlyLasting bool
 	// Name selects events by an id. It must equal the event's ID, its ProviderID, or the part of its ProviderID before the
 	// first slash. "" is all.
 	Name string

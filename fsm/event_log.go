@@ -49,7 +49,7 @@ func (l EventLog) List(q EventQuery) (page EventPage) {
 }
 
 // Count counts events by provider, source, status and time bucket, and sorts the counts by these fields in that order. It
-// ignores the query's Status, HasDuplicates, Mismatch, Unmatched, Unsettled, Before and Limit.
+// ignores the query's Status, HasDuplicates, Mismatch, Unmatched, Unsettled, Before and Limit, and it sets OnlyLasting.
 func (l EventLog) Count(q EventQuery) (counts []EventCount) {
 	q.Status = 0
 	q.HasDuplicates = false
@@ -57,6 +57,7 @@ func (l EventLog) Count(q EventQuery) (counts []EventCount) {
 	q.Unmatched = false
 	q.Unsettled = false
 	q.Before = 0
+	q.OnlyLasting = true
 	s := eventSearch{EventLog: l, EventQuery: q, counting: true}
 	// positions maps each count to its index in the slice counts. In the map's keys, the numbers of events and duplicates
 	// are 0.
@@ -184,6 +185,8 @@ func (q *EventQuery) matchesRoute(e *Event) bool {
 	case q.Destination != "" && q.Destination != cmp.Or(e.Destination, DefaultDestination):
 		return false
 	case q.Unmatched && !e.Unmatched():
+		return false
+	case q.OnlyLasting && q.Destination == "" && e.Temporary():
 		return false
 	}
 	return true

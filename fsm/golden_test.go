@@ -166,6 +166,7 @@ var goldenCommands = []goldenCommand{
 	{"report_attempt_excused", ReportAttempt{Tenant: 1, Event: EventID{1, 9}, Number: 1, Result: DeliveryRetry, Excused: true}},
 	{"accept_event_api_version", AcceptEvent{Tenant: 1, Source: 1, Nonce: 12, ProviderID: "evt_1", APIVersion: "2025-09-30.clover"}},
 	{"warn_of_outage", WarnOfOutage{Tenant: 1, Event: EventID{1, 9}}},
+	{"remove_temporary", RemoveTemporary{Tenant: 1, PublicID: "dst_2"}},
 	{"accept_event_to", AcceptEvent{Tenant: 1, Source: 1, Nonce: 13, ProviderID: "test_1", Synthetic: true, Filters: 300, To: 2}},
 	{"put_source_temporary", PutSource{Source: Source{
 		Tenant: 1, PublicID: "dst_2", Provider: "stripe", Name: DefaultSourceName, CallbackURL: ListenerURL, Parent: "src_1",

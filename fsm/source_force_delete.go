@@ -3,11 +3,10 @@ package fsm
 import "strconv"
 
 // ForceDelete deletes a destination even if it has undelivered events (queued, held or failed ones). It does not apply to a
-// source's first destination.
+// source's first destination, or to a temporary one.
 //
 // One command marks up to MaxEventsPerCommand of these events as ignored, and removes the destination if no undelivered
-// events remain. If some remain, the outcome is EventsChanged, and the caller proposes the command again. The events of a
-// temporary destination are removed instead, whatever their status.
+// events remain. If some remain, the outcome is EventsChanged, and the caller proposes the command again.
 type ForceDelete DeleteSource
 
 func (ForceDelete) commandType() CommandType { return TypeForceDelete }
@@ -21,11 +20,8 @@ func decodeForceDelete(d *decoder) Command { return ForceDelete(decodeDeleteSour
 
 func (c ForceDelete) apply(m *Machine) Result {
 	s := m.directory.Source(c.Tenant, c.PublicID)
-	if s == nil || s.Parent == "" {
+	if s == nil || s.Parent == "" || s.Temporary() {
 		return Result{Outcome: NotFound}
-	}
-	if s.Temporary() {
-		return m.removeTemporary(s)
 	}
 	r := m.ignore(c.Tenant, m.events.firstWaiting(s.ID, MaxEventsPerCommand))
 	if m.events.waiting(s.ID) == 0 {

@@ -85,8 +85,28 @@ func (m *Machine) keepTemporary(c AcceptEvent, s *Source) *Event {
 	return e
 }
 
-// removeTemporary is ForceDelete for a temporary destination, which takes its events with it.
-func (m *Machine) removeTemporary(s *Source) Result {
+// RemoveTemporary removes up to MaxEventsPerCommand events of a temporary destination, and then the destination. If events remain,
+// the outcome is EventsChanged, and the caller proposes the command again.
+//
+// The command runs whenever a listener ends. So it is neither audited nor an erasure, which would make each node rewrite its files.
+type RemoveTemporary DeleteSource
+
+func (RemoveTemporary) commandType() CommandType { return TypeRemoveTemporary }
+
+// RequiredLevel is the feature level that the command needs.
+func (RemoveTemporary) RequiredLevel() uint32 { return Level9 }
+
+func (c RemoveTemporary) appendPayload(b []byte) []byte { return DeleteSource(c).appendPayload(b) }
+
+func decodeRemoveTemporary(d *decoder) Command {
+	return RemoveTemporary(decodeDeleteSource(d).(DeleteSource))
+}
+
+func (c RemoveTemporary) apply(m *Machine) Result {
+	s := m.directory.Source(c.Tenant, c.PublicID)
+	if s == nil || !s.Temporary() {
+		return Result{Outcome: NotFound}
+	}
 	r := Result{Outcome: EventsChanged}
 	for ; r.Count < MaxEventsPerCommand && m.events.waiting(s.ID) > 0; r.Count++ {
 		m.events.remove(m.events.first(queueOf(kindParked, s.ID)))

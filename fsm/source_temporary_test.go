@@ -110,7 +110,7 @@ func drawTemporaryCommand(rt *rapid.T, j *journal) Command {
 	e := rapid.SampledFrom(events).Draw(rt, "copy")
 	switch rapid.IntRange(0, 14).Draw(rt, "temporary kind") {
 	case 0:
-		return ForceDelete{Tenant: 1, PublicID: put.Source.PublicID}
+		return RemoveTemporary{Tenant: 1, PublicID: put.Source.PublicID}
 	case 1:
 		return j.edit(existing.ID, func(s *Source) { s.Disabled = !s.Disabled })
 	case 2:
@@ -175,11 +175,12 @@ func TestTemporaryDestinationGoesWithItsEvents(t *testing.T) {
 	}
 	j.attempt(j.eventsWhere(true)[0], DeliverySucceeded)
 
-	remove := ForceDelete{Tenant: 1, PublicID: put.Source.PublicID}
+	remove := RemoveTemporary{Tenant: 1, PublicID: put.Source.PublicID}
 	wantEqual(t, "the first step", j.apply(0, remove).Outcome, EventsChanged)
 	wantEqual(t, "the second step", j.apply(0, remove).Outcome, OK)
 	wantEqual(t, "copies", len(j.eventsWhere(true)), 0)
 	wantEqual(t, "destinations", len(j.m.Directory().TemporaryDestinations(nil)), 0)
+	wantEqual(t, "the index of the last erasure", j.m.ErasedIndex(), 0)
 }
 
 func TestTemporaryDestinationsHaveTheirOwnLimit(t *testing.T) {
@@ -211,4 +212,21 @@ func TestErasureReachesTemporaryCopies(t *testing.T) {
 	j.must(aTemporary("a"))
 	j.erase(j.apply(0, typed("e", "order.made", 1)).Event)
 	wantEqual(t, "the copy is erased", j.eventsWhere(true)[0].Erased(), true)
+}
+
+func TestCountsLeaveTemporaryEventsOut(t *testing.T) {
+	t.Parallel()
+	j := listeningJournal(t, Plan{})
+	j.must(aTemporary("a"))
+	j.apply(0, typed("e", "order.made", 1))
+	log := j.m.EventLog()
+	defer log.Close()
+	for _, destination := range []string{"", "listen_a"} {
+		counts := log.Count(EventQuery{Tenant: 1, Destination: destination})
+		if len(counts) != 1 || counts[0].Events != 1 {
+			t.Errorf("the counts for the destination %q are %+v, want one event", destination, counts)
+		}
+	}
+	wantEqual(t, "listed events", len(j.listed(EventQuery{})), 2)
+	wantEqual(t, "listed events without copies", len(j.listed(EventQuery{OnlyLasting: true})), 1)
 }

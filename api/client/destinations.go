@@ -56,10 +56,10 @@ func (c *Client) TestDestination(ctx context.Context, sourceID, name string, pay
 	return change[types.TestEvent](ctx, c, http.MethodPost, c.destinationPath(sourceID, name)+"/test", payload)
 }
 
-// listenerWait is how long a server holds back its response to a listener.
+// listenerWait is how long a cluster may hold back its response to a listener, including a change of the leader.
 const listenerWait = 25 * time.Second
 
-// Listen returns the response to a listener's last attempt, and waits up to 25 seconds for the next attempt of a destination that is
+// Listen returns the response to a listener's last attempt, and waits up to 10 seconds for the next attempt of a destination that is
 // made for listeners. `syllecta listen` is such a listener.
 func (c *Client) Listen(ctx context.Context, sourceID, name string, in types.Listening) (*types.NextAttempt, error) {
 	return call[types.NextAttempt](ctx, c, request{

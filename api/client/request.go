@@ -226,6 +226,9 @@ func unmarshal(body []byte, out any) error {
 			return nil
 		}
 	}
+	if _, ok := out.(*types.NextAttempt); ok {
+		return strictjson.Unmarshal(body, out) // several times faster for a body in Base64
+	}
 	return json.Unmarshal(body, out)
 }
 

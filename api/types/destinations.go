@@ -87,7 +87,7 @@ type DestinationSettings struct {
 	_ struct{} `refuse:"dedupeWindowSeconds is a setting of the source, for all its destinations"`
 
 	// CallbackURL is the URL to which the events are delivered. With the word listener, listeners fetch them instead.
-	CallbackURL *string `json:"callbackUrl,omitzero" format:"url"`
+	CallbackURL *string `json:"callbackUrl,omitzero" format:"callback"`
 	// EventTypes are patterns such as invoice.*, which are matched against an event's type, providerRawType and fineType.
 	// The default is an empty list, which matches all types.
 	EventTypes []string `json:"eventTypes,omitzero" maxItems:"50" minBytes:"1" maxBytes:"256"`

@@ -1,6 +1,6 @@
 package types
 
-// Listening is a listener's request for the next attempt of its destination. The server waits up to 25 seconds for one.
+// Listening is a listener's request for the next attempt of its destination. The server waits up to 10 seconds for one.
 type Listening struct {
 	_ struct{} `body:"optional"`
 

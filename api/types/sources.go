@@ -221,7 +221,7 @@ type SourceChange struct {
 // SourceSettings are the fields of a source that can be changed.
 type SourceSettings struct {
 	// CallbackURL is the URL to which the events are delivered. Without a URL, events are kept but not delivered.
-	CallbackURL *string `json:"callbackUrl,omitzero" format:"url"`
+	CallbackURL *string `json:"callbackUrl,omitzero" format:"callback"`
 	// EventTypes are patterns such as invoice.*, for the event types that callbackUrl gets. The default is an empty list,
 	// which matches all types.
 	EventTypes []string `json:"eventTypes,omitzero" maxItems:"50" minBytes:"1" maxBytes:"256"`

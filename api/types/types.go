@@ -10,6 +10,8 @@
 //	format:"address"     host:port
 //	format:"currency"    a code of three letters, such as usd
 //	format:"url"         an absolute URL of http or https, without a user or a fragment; it may be empty
+//	format:"callback"    such a URL, or the word listener
+//	format:"destination" a slug, or listen_ and a slug
 //	format:"token"       the token of a lock: 32 hexadecimal digits
 //	format:"headers"     raw JSON: an object whose values are strings or lists of strings
 //	format:"text"        any string; only the request's size limits it

@@ -610,6 +610,7 @@ var formatSchemas = map[string]object{
 	"dateOrTime":  obj("type", "string", "pattern", "^[0-9]{4}-[0-9]{2}-[0-9]{2}"),
 	"address":     obj("type", "string", "pattern", "^.+:[0-9]+$"),
 	"currency":    obj("type", "string", "pattern", "^[A-Za-z]{3}$"),
+	"callback":    obj("type", "string", "format", "uri-reference"),
 	"url":         obj("type", "string", "format", "uri-reference"), // the format "uri" would not allow an empty string
 	"token":       obj("type", "string", "pattern", "^[0-9A-Fa-f]{32}$"),
 	"text":        obj("type", "string"),

@@ -57,6 +57,7 @@ var formats = map[string]func(string) string{
 	"currency":    currencyFault,
 	"token":       tokenFault,
 	"url":         urlFault,
+	"callback":    callbackFault,
 	"text":        func(string) string { return "" },
 }
 
@@ -529,7 +530,7 @@ func addressFault(s string) string {
 
 // urlFault returns "" for a valid absolute URL and for the empty string. Otherwise it returns the fault.
 func urlFault(s string) string {
-	if s == "" || s == fsm.ListenerURL {
+	if s == "" {
 		return ""
 	}
 	if fault := TextFault(s, fsm.MaxURLBytes); fault != "" {
@@ -559,4 +560,12 @@ func destinationFault(s string) string {
 		return SlugFault("listen-" + rest)
 	}
 	return SlugFault(s)
+}
+
+// callbackFault is like urlFault, but also accepts the word for listeners.
+func callbackFault(s string) string {
+	if s == fsm.ListenerURL {
+		return ""
+	}
+	return urlFault(s)
 }

@@ -1,6 +1,7 @@
 package gatewayapi
 
 import (
+	"cmp"
 	"net/http"
 
 	"github.com/syllecta/syllecta/api/envelope"
@@ -17,7 +18,7 @@ func (req *request) setResignSecret(s *fsm.Source, given *string) *problem.Probl
 	if given == nil {
 		return nil
 	}
-	secret, p := req.checkResignSecret(s, *given)
+	secret, p := req.checkResignSecret(s, *given, false)
 	if p != nil {
 		return p
 	}
@@ -36,27 +37,44 @@ func sealResignSecret(key *envelope.DataKey, s *fsm.Source, secret string) {
 	}
 }
 
+// originOf returns the source of the destination s. That is s itself if s is a source, or if its source does not exist yet.
+func (req *request) originOf(s *fsm.Source) *fsm.Source {
+	return cmp.Or(req.Node().Directory().Source(s.Tenant, s.Parent), s)
+}
+
+// checkURLToSign refuses signing afresh for listeners, if the provider signs the URL.
+func (req *request) checkURLToSign(s *fsm.Source) *problem.Problem {
+	adapter, _ := sourceToValidate(req.originOf(s)) // checkOptions reports the error
+	if s.CallbackURL == fsm.ListenerURL && webhook.SignsURL(adapter) {
+		return problem.InvalidField.New("resignSecret is not taken: %s signs the URL, which only the listener knows", s.Provider)
+	}
+	return nil
+}
+
 // checkResignSecret returns the secret without spaces and quotes around it. It refuses a secret that cannot sign the attempts of s.
-func (req *request) checkResignSecret(s *fsm.Source, given string) (string, *problem.Problem) {
+//
+// A dry run does not check the settings of a destination's source, because the same setup may change them first.
+func (req *request) checkResignSecret(s *fsm.Source, given string, dryRun bool) (string, *problem.Problem) {
 	if given == "" {
 		return "", nil
 	}
-	origin := s
-	if parent := req.Node().Directory().Source(s.Tenant, s.Parent); parent != nil {
-		origin = parent
+	origin := req.originOf(s)
+	adapter, _ := sourceToValidate(origin) // checkOptions reports the error
+	mayChange := dryRun && s.Parent != ""
+	if mayChange && s.Provider == "generic" {
+		return input.Value(given), nil
 	}
-	adapter, _ := sourceToValidate(origin)     // checkOptions reports the error
-	isPlanned := s.Parent != "" && origin == s // in a dry run, a destination's source may not exist yet
 
 	switch err := webhook.CheckResign(adapter); {
 	case s.Provider == fsm.OwnProvider:
 		return "", problem.InvalidField.New("resignSecret is not taken: %s has no format of its own", s.Provider)
 	case err != nil:
 		return "", problem.InvalidField.New("resignSecret is not taken: this source of %s %s", s.Provider, err)
-	case !origin.Raw && !isPlanned:
+	case !origin.Raw && !mayChange:
 		return "", problem.InvalidField.New("resignSecret needs a source with raw, because only that delivers the provider's own body")
-	case s.CallbackURL == fsm.ListenerURL && webhook.SignsURL(adapter):
-		return "", problem.InvalidField.New("resignSecret is not taken: %s signs the URL, which only the listener knows", s.Provider)
+	}
+	if p := req.checkURLToSign(s); p != nil {
+		return "", p
 	}
 
 	secret := input.Value(given)

@@ -134,7 +134,10 @@ func deleteDestination(ctx context.Context, req *request, in types.DestinationRe
 			"the destination %s is part of its source: set its callbackUrl to \"\" instead; nothing was changed",
 			fsm.DefaultDestination)
 	}
-	if in.Force || s.Temporary() {
+	if s.Temporary() {
+		return &types.Done{OK: true}, req.removeTemporary(ctx, s)
+	}
+	if in.Force {
 		return req.forceRemoval(ctx, s)
 	}
 	return req.removeSource(ctx, s, "destination", ", or remove it with force")
@@ -191,7 +194,7 @@ func (req *request) checkPut(put *fsm.PutSource) *problem.Problem {
 	if put.Source.Provider == fsm.OwnProvider && len(put.Source.EventTypes) > 0 {
 		return problem.InvalidField.New("eventTypes are not taken: the source of %s gets all warnings", fsm.OwnProvider)
 	}
-	if p := cmp.Or(req.checkRoutingOf(&put.Source), checkListenerDestination(&put.Source)); p != nil {
+	if p := cmp.Or(req.checkRoutingOf(&put.Source), req.checkListenerDestination(&put.Source)); p != nil {
 		return p
 	}
 	if p := req.checkDedupe(&put.Source); p != nil {

@@ -80,15 +80,19 @@ type selectedEvent struct {
 var selectionCursor = regexp.MustCompile(`^(rpl_[0-9A-Za-z]{1,40})\.([0-9]{1,19})(?:\.([0-9]{1,19}))?$`)
 
 // newSelection checks a filter and a cursor, and returns an empty selection for them. It counts the request against the
-// tenant's rate limit for replays.
+// tenant's rate limit for replays. The selection leaves out temporary destinations, unless the filter names one.
 func (req *request) newSelection(
 	ctx context.Context, f *types.EventFilter, status string, limit int64, cursor string,
 ) (*selection, error) {
-	return req.newSelectionWithCost(ctx, filterReplayCost, f, status, limit, cursor)
+	s, err := req.newSelectionWithCost(ctx, filterReplayCost, f, status, limit, cursor)
+	if err == nil {
+		s.query.OnlyLasting = true
+	}
+	return s, err
 }
 
-// newSelectionWithCost is like newSelection, but the parameter cost says how many tokens the request takes from the rate
-// limit.
+// newSelectionWithCost is like newSelection, but includes temporary destinations. The parameter cost says how many tokens the
+// request takes from the rate limit.
 func (req *request) newSelectionWithCost(
 	ctx context.Context, cost int, f *types.EventFilter, status string, limit int64, cursor string,
 ) (*selection, error) {

@@ -35,8 +35,7 @@ func (in *ingress) route(
 	// Look the source up again. It holds the filter of its first destination, and that filter may have changed since
 	// in.source was read.
 	source := cmp.Or(dir.SourceByID(in.source.ID), in.source)
-	filters := filtersOf(allDestinations(dir, source))
-	router := webhook.Router{Provider: in.source.Provider, OrderBy: in.source.OrderBy, Filters: filters, Header: in.kept}
+	router := webhook.Router{Provider: in.source.Provider, OrderBy: in.source.OrderBy, Filters: filtersOf(dir, source), Header: in.kept}
 	routes, err := router.RouteAll(ctx, events...)
 	switch {
 	case err != nil && len(router.Filters) == 0:
@@ -48,7 +47,7 @@ func (in *ingress) route(
 	for i, route := range routes {
 		c := calls[i].Command.(fsm.AcceptEvent)
 		c.FineType = problem.Truncate(route.FineType, fsm.MaxEventTypeBytes)
-		c.Refused = route.Refused[:min(len(route.Refused), fsm.MaxDestinations)] // only filters of temporary destinations can be cut
+		c.Refused = route.Refused
 		c.Filters = dir.FilterVersion(dir.Destinations(source)...)
 		if dir.HasLevel(fsm.Level8) && fsm.ValidAPIVersion(events[i].APIVersion) {
 			c.APIVersion = events[i].APIVersion
@@ -61,9 +60,9 @@ func (in *ingress) route(
 	return nil
 }
 
-// filtersOf returns the filters of some destinations, in their order.
-func filtersOf(destinations []*fsm.Source) (filters []fsm.Filter) {
-	for _, s := range destinations {
+// filtersOf returns the filters of a source's destinations.
+func filtersOf(dir *fsm.Directory, source *fsm.Source) (filters []fsm.Filter) {
+	for _, s := range dir.Destinations(source) {
 		if s.Filter.ID != 0 {
 			filters = append(filters, s.Filter)
 		}
@@ -82,7 +81,7 @@ func (req *request) refusingFilters(ctx context.Context, e *fsm.Event, page *sel
 	if source == nil || e.Form != fsm.PayloadWhole {
 		return nil, nil
 	}
-	filters := filtersOf(dir.Destinations(dir.Source(e.Tenant, source.OriginID())))
+	filters := filtersOf(dir, dir.Source(e.Tenant, source.OriginID()))
 	if len(filters) == 0 {
 		return nil, nil
 	}

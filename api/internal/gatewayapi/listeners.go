@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	// listenerWait is how long a listener's request waits for an attempt. Many load balancers end a silent request after 30 s.
-	listenerWait = 25 * time.Second
+	// listenerWait is how long a listener's request waits for an attempt. A request that moves to a new leader waits twice,
+	// and many load balancers end a silent request after 30 s.
+	listenerWait = 10 * time.Second
 	// The requests of listeners may take one in connectionsPerListener of a node's connections, and at most maxListeners. One
 	// tenant gets at most half of that.
 	connectionsPerListener = 8
@@ -118,11 +119,25 @@ func (req *request) reserveToSend(ctx context.Context, bodyBytes int) error {
 	return nil
 }
 
-// checkListenerDestination refuses a temporary destination with a URL.
-func checkListenerDestination(s *fsm.Source) *problem.Problem {
-	if s.Temporary() && s.CallbackURL != fsm.ListenerURL {
+// checkListenerDestination refuses the settings that a temporary destination, or any destination for listeners, cannot have.
+func (req *request) checkListenerDestination(s *fsm.Source) *problem.Problem {
+	switch {
+	case s.Temporary() && s.CallbackURL != fsm.ListenerURL:
 		return problem.InvalidField.New("a destination whose name begins with %s is temporary, so its callbackUrl must be %s",
 			fsm.TemporaryPrefix, fsm.ListenerURL)
+	case s.Temporary() && len(s.Filter.Fields) > 0:
+		return problem.InvalidField.New("a temporary destination takes no filter, because providers would wait for it; use eventTypes")
+	case len(s.ResignSecret) > 0:
+		return req.checkURLToSign(s)
+	}
+	return nil
+}
+
+func (req *request) removeTemporary(ctx context.Context, destinations ...*fsm.Source) error {
+	for _, s := range destinations {
+		if err := req.OnLeader(ctx, func() error { return listeners.Remove(ctx, req.Node(), s) }); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -46,6 +46,7 @@ func TestListenersAndURLsExcludeEachOther(t *testing.T) {
 	g := gatewayAtLevel9(t, nil)
 	wantRefusal(t, g, "POST", destinationsPath+"/default/listen", `{}`, problem.Conflict, "not made for listeners")
 	wantRefusal(t, g, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"https://a.example"}`, problem.InvalidField, "temporary")
+	wantRefusal(t, g, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"listener","filter":{"/a":["b"]}}`, problem.InvalidField, "no filter")
 
 	for _, url := range []string{"listener", "https://a.example"} {
 		apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"headers":{"X-Api-Key":"secret"}}`)
@@ -99,6 +100,9 @@ func TestResignSecretIsChecked(t *testing.T) {
 		wantRefusal(t, g, "POST", "/v1/sources", body, problem.InvalidField, reason)
 	}
 
+	hubspot := apitest.MakeSource(t, g.Server, g.Key, `{"provider":"hubspot","raw":true,"resignSecret":"a"}`)
+	wantRefusal(t, g, "PATCH", "/v1/sources/"+hubspot.ID, `{"callbackUrl":"listener"}`, problem.InvalidField, "signs the URL")
+
 	made := apitest.Call(t, g.Server, "POST", "/v1/sources", `{"provider":"slack","raw":true,"resignSecret":"canary"}`, apitest.AsTenant(g.Key))
 	if body := made.Body.String(); !strings.Contains(body, `"resigns":true`) || strings.Contains(body, "canary") {
 		t.Errorf("the new source is %s", body)
@@ -124,4 +128,28 @@ func TestOwnPayloadReachesOneDestinationEachTime(t *testing.T) {
 		got[fmt.Sprintf("%s %s, test %t, signed %t", e.Destination, e.Status, e.Synthetic, isSigned)]++
 	}
 	wantEqual(t, "events", fmt.Sprint(got), "map[billing queued, test true, signed false:2 default queued, test false, signed true:1]")
+}
+
+func TestTemporaryDestinationIsLeftOutAndGoesWithItsSource(t *testing.T) {
+	t.Parallel()
+	g := gatewayAtLevel9(t, nil)
+	apitest.Ask[types.Destination](t, g, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"listener"}`)
+	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "order.made"))
+
+	wantRefusal(t, g, "DELETE", fannedSource, "", problem.Conflict, "wait to be delivered")
+	wantEqual(t, "events after the refusal", len(g.Events()), 2)
+	wantEqual(t, "ignored events", apitest.Ask[types.IgnoredEvents](t, g, "POST", "/v1/ignores", `{"provider":"stripe"}`).Matched, 1)
+	apitest.Ask[types.Done](t, g, "DELETE", fannedSource, "")
+	wantEqual(t, "events after the deletion", len(g.Events()), 1)
+}
+
+// `syllecta apply` tries everything in a dry run, before it makes the source raw.
+func TestDryRunOfResignSecretAllowsForTheSourcesChange(t *testing.T) {
+	t.Parallel()
+	g := gatewayAtLevel9(t, nil)
+	for dryRun, want := range map[bool]int{true: 200, false: 400} {
+		body := fmt.Sprintf(`{"dryRun":%t,"tenant":"demo","destination":`+
+			`{"provider":"stripe","name":"app","callbackUrl":"https://a.example","resignSecret":"whsec_a"}}`, dryRun)
+		wantEqual(t, body, apitest.Call(t, g.Server, "POST", "/v1/admin/setup", body, apitest.AsAdmin).Code, want)
+	}
 }

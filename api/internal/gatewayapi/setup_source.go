@@ -43,6 +43,7 @@ type sourceSetup struct {
 	before    *fsm.Source
 	defaults  *fsm.Source
 	exists    bool
+	dryRun    bool
 	available int // how many more sources or destinations may be created; used only for a new one
 
 	put     fsm.PutSource
@@ -154,6 +155,7 @@ func blankSource(provider, name string) (*fsm.Source, *problem.Problem) {
 
 // finishSetup compares the request with the stored source, and commits the differences. t may be nil only in a dry run.
 func (req *request) finishSetup(ctx context.Context, t *fsm.Tenant, s *sourceSetup, dryRun bool) (*types.SetupResult, error) {
+	s.dryRun = dryRun
 	if p := req.compareSetup(t, s); p != nil {
 		return nil, p
 	}
@@ -415,7 +417,7 @@ func (req *request) compareResign(s *sourceSetup, key *envelope.DataKey) *proble
 	if s.in.ResignSecret == nil {
 		return nil
 	}
-	secret, p := req.checkResignSecret(&s.put.Source, *s.in.ResignSecret)
+	secret, p := req.checkResignSecret(&s.put.Source, *s.in.ResignSecret, s.dryRun)
 	if p != nil {
 		return p
 	}

@@ -260,8 +260,14 @@ func deleteSource(ctx context.Context, req *request, _ struct{}) (*types.Done, e
 	if err != nil {
 		return nil, err
 	}
-	for _, temporary := range req.Node().Directory().TemporaryDestinations(s) {
-		if _, err := req.forceRemoval(ctx, temporary); err != nil {
+	// A source with undelivered events is not deleted, so its listeners must keep their destinations.
+	dir := req.Node().Directory()
+	hasUndelivered := func(d *fsm.Source) bool {
+		state := req.deliveryOf(d)
+		return state.Queued+state.Failed > 0
+	}
+	if !slices.ContainsFunc(dir.Destinations(s), hasUndelivered) {
+		if err := req.removeTemporary(ctx, dir.TemporaryDestinations(s)...); err != nil {
 			return nil, err
 		}
 	}

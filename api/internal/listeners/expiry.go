@@ -40,7 +40,9 @@ func (h *Hub) Run(ctx context.Context, node Node) {
 		})
 		for _, s := range directory.TemporaryDestinations(nil) {
 			if h.isAbandoned(s) {
-				remove(ctx, node, s)
+				removing, cancel := context.WithTimeout(ctx, checkEvery)
+				_ = Remove(removing, node, s) // after an error, the next check begins again
+				cancel()
 			}
 		}
 	}
@@ -53,14 +55,12 @@ func (h *Hub) isAbandoned(s *fsm.Source) (isAbandoned bool) {
 	return isAbandoned
 }
 
-// remove removes a temporary destination, in as many steps as its events need. After an error, the next check begins again.
-func remove(ctx context.Context, node Node, s *fsm.Source) {
-	ctx, cancel := context.WithTimeout(ctx, checkEvery)
-	defer cancel()
+// Remove removes a temporary destination, in as many steps as its events need.
+func Remove(ctx context.Context, node Node, s *fsm.Source) error {
 	for {
-		results, _, err := node.Propose(ctx, cluster.Call{Command: fsm.ForceDelete{Tenant: s.Tenant, PublicID: s.PublicID}})
+		results, _, err := node.Propose(ctx, cluster.Call{Command: fsm.RemoveTemporary{Tenant: s.Tenant, PublicID: s.PublicID}})
 		if err != nil || results[0].Outcome != fsm.EventsChanged {
-			return
+			return err
 		}
 	}
 }

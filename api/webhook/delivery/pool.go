@@ -96,7 +96,7 @@ type slot struct {
 	pool    *pool
 	source  fsm.SourceID
 	tenant  fsm.TenantID
-	failing bool    // the destination's last attempt had failed when the slot was taken
+	failing bool    // the destination's last attempt had failed when the slot was taken, or it is temporary
 	from    *budget // pool.own or pool.shared
 	bytes   int     // the reserved memory
 }
@@ -109,7 +109,7 @@ func (s *slot) isOwn() bool { return s.from == &s.pool.own }
 func (p *pool) take(source *fsm.Source, failing bool, open int) *slot {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	s := &slot{pool: p, source: source.ID, tenant: source.Tenant, failing: failing, from: &p.own}
+	s := &slot{pool: p, source: source.ID, tenant: source.Tenant, failing: failing || source.Temporary(), from: &p.own}
 	if p.own.destinations[s.source] > 0 {
 		s.from = &p.shared
 	}

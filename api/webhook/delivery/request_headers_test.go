@@ -63,3 +63,27 @@ func TestRawDeliveryIsSignedAfresh(t *testing.T) {
 		}
 	}
 }
+
+func TestURLThatIsSignedAfreshHasTheQuery(t *testing.T) {
+	t.Parallel()
+	hubspot := webhook.Source{Provider: "hubspot", Secrets: []string{"secret"}}
+	sent, err := webhook.TestRequest(hubspot, "1", "https://in.example/hook?portal=1", noon)
+	if err != nil {
+		t.Fatal(err)
+	}
+	receipt, err := webhook.Accept(hubspot, sent)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := newDelivery()
+	d.source.Provider, d.source.Raw = "hubspot", true
+	receipt.Query.AddTo(sent.Header)
+	stored := webhook.Stored{Headers: sent.Header, Raw: sent.Body}
+	r, err := d.request(t.Context(), decryptedEvent{stored: stored, resignSecret: "secret"}, noon, "agent")
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "URL", r.URL.String(), "https://example.com/hooks?portal=1")
+	_, err = webhook.Accept(hubspot, webhook.Request{Method: r.Method, URL: r.URL.String(), Header: r.Header, Body: sent.Body, ReceivedAt: noon})
+	expect(t, "the application's error", err, nil)
+}

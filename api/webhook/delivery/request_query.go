@@ -27,3 +27,14 @@ func addQuery(r *http.Request, q webhook.Query) {
 		r.Header.Set(unsignedQueryHeader, q.Text)
 	}
 }
+
+// urlWithQuery returns the URL that an attempt calls.
+func (d delivery) urlWithQuery(stored http.Header) string {
+	r, err := http.NewRequest(http.MethodPost, d.source.CallbackURL, nil)
+	if err != nil {
+		return d.source.CallbackURL
+	}
+	query, _ := webhook.SplitQuery(stored)
+	addQuery(r, query)
+	return r.URL.String()
+}

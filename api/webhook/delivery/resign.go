@@ -21,7 +21,7 @@ func (d delivery) resign(opened *decryptedEvent, now time.Time) {
 		return
 	}
 	source, _ := webhook.NewSource(d.source.Provider, d.options, nil) // the options were checked before they were stored
-	r := webhook.Request{Method: http.MethodPost, URL: d.source.CallbackURL, Header: http.Header{}, Body: stored.Raw, ReceivedAt: now}
+	r := webhook.Request{Method: http.MethodPost, URL: d.urlWithQuery(stored.Headers), Header: http.Header{}, Body: stored.Raw, ReceivedAt: now}
 	maps.Copy(r.Header, stored.Headers)
 	key, err := webhook.Resign(source, &r, opened.resignSecret, headerText(d.event.ProviderID))
 	if err != nil {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"net/http"
 	"net/url"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -20,6 +20,9 @@ import (
 
 // farewellTime bounds each thing that an interrupted listener still does: it finishes its attempts, and removes its destination.
 const farewellTime = 5 * time.Second
+
+// listenerGOGC makes the collector run less often. A listener keeps almost nothing, so its heap stays small anyway.
+const listenerGOGC = 400
 
 func newListen(t *cli.Terminal) *cobra.Command {
 	var to, destination string
@@ -63,6 +66,9 @@ func newListen(t *cli.Terminal) *cobra.Command {
 			return err
 		}
 
+		if t.Env("GOGC") == "" {
+			debug.SetGCPercent(listenerGOGC)
+		}
 		return asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
 			l := &listener{term: t, api: c, sourceID: id, destination: destination, service: service}
 			if isLasting {
@@ -125,7 +131,7 @@ func serveTemporary(ctx context.Context, l *listener, settings types.Destination
 		if err == nil {
 			l.note("the temporary destination was gone, and was added again; events of the meantime are not delivered")
 		}
-		if statusOf(err) == http.StatusConflict { // another request of this listener has added it
+		if client.CodeOf(err) == "conflict" { // another request of this listener has added it
 			return nil
 		}
 		return err
