@@ -328,10 +328,11 @@ func (v *visit) sourceInPath(ctx context.Context, q types.SourceQuery) (*openSou
 	}
 	o := v.openSource(s, providers)
 
-	// The page of a source's only destination is the source's own page.
+	// The page of a source's only destination, or of a temporary one, is the source's own page.
 	name := v.r.PathValue("destination")
-	onlyDestination := name == firstDestination && o.Several == nil && v.r.PathValue("action") == ""
-	if name == "" || onlyDestination {
+	isOnly := name == firstDestination && o.Several == nil
+	isTemporary := slices.ContainsFunc(s.TemporaryDestinations, func(d types.Destination) bool { return d.Name == name })
+	if name == "" || (isOnly || isTemporary) && v.r.PathValue("action") == "" {
 		return o, nil
 	}
 	if i := slices.IndexFunc(o.Several, func(d *openSource) bool { return d.Destination == name }); i >= 0 {
