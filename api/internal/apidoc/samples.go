@@ -144,6 +144,7 @@ func pythonSample(op *operation, e *Example) string {
 // clientMethods maps the name of a handler to the name of its method in the Go client. It lists only the methods whose names
 // cannot be derived from the handler's name.
 var clientMethods = map[string]string{
+	"listen":          "Listen",
 	"listUsage":       "AllUsage",
 	"listWarnings":    "AllWarnings",
 	"showAudit":       "AuditLog",

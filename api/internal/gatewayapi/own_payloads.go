@@ -31,9 +31,6 @@ func testDestination(ctx context.Context, req *request, in types.TestPayload) (*
 	if err != nil {
 		return nil, problem.InvalidField.New("body is not Base64")
 	}
-	if err := req.RequireLevel(ctx, fsm.Level9, "a test with a payload"); err != nil {
-		return nil, err
-	}
 	t, to, err := req.source(ctx)
 	switch {
 	case err != nil:
@@ -42,6 +39,9 @@ func testDestination(ctx context.Context, req *request, in types.TestPayload) (*
 		return nil, problem.Conflict.New("the source of %s receives no webhooks; nothing was sent", to.Provider)
 	case to.CallbackURL == "":
 		return nil, problem.Conflict.New("the destination has no callbackUrl; nothing was sent")
+	}
+	if p := req.CheckLevel(fsm.Level9, "a test with a payload"); p != nil {
+		return nil, p
 	}
 	source := req.Node().Directory().Source(t.ID, to.OriginID())
 	if source == nil {
