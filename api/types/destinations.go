@@ -63,8 +63,9 @@ type DestinationList struct {
 
 // NewDestination adds a destination to a source. It needs a callbackUrl.
 type NewDestination struct {
-	// Name tells the destinations of a source apart. A name that begins with listen_ makes a temporary destination, whose
-	// callbackUrl must be listener. It is removed with its events after ten minutes without a listener.
+	// Name tells the destinations of a source apart. It has 1 to 64 characters of a-z, 0-9 and -. The prefix listen_ makes a
+	// temporary destination, whose callbackUrl must be listener.
+	// That destination is removed with its events after ten minutes without a listener.
 	Name string `json:"name" required:"true" format:"destination"`
 	// SigningSecret is the prefix whsec_, followed by 24 to 64 random bytes in base64. The default is a random secret. The field
 	// needs feature level 9.

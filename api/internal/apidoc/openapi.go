@@ -603,7 +603,7 @@ func (d *description) fieldOf(t reflect.Type, f reflect.StructField, request boo
 
 // formatSchemas are the schemas for the values of the tag "format".
 var formatSchemas = map[string]object{
-	"destination": obj("type", "string", "pattern", "^([a-z0-9-]{1,64}|listen_[a-z0-9-]{1,57})$"),
+	"destination": obj("type", "string"), // tools that compare descriptions take even a wider pattern for a breaking change
 	"slug":        obj("type", "string", "pattern", "^[a-z0-9-]{1,64}$"),
 	"time":        obj("type", "string", "format", "date-time"),
 	"date":        obj("type", "string", "format", "date"),
