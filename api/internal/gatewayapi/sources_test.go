@@ -197,6 +197,7 @@ func TestSourcesMalformed(t *testing.T) {
 		{"", `{"provider":null}`, problem.MissingField, "provider is missing"},
 		{"", `{"provider":""}`, problem.InvalidField, "provider is not 1 to 64 bytes"},
 		{"", `{"provider":"str ipe"}`, problem.InvalidField, "provider has a character"},
+		{"", `{"provider":"clerk"}`, problem.InvalidField, "choose standardwebhooks"},
 		{"", `{"provider":"nobody"}`, problem.InvalidField, "provider is none of adyen, braintree, "},
 		{"", `{"provider":"stripe","name":"a b"}`, problem.InvalidField, "name has a character"},
 		{"", `{"provider":"stripe","name":""}`, problem.InvalidField, "name is not 1 to 64 bytes"},

@@ -411,3 +411,14 @@ func TestGuardChecksTheDialledAddress(t *testing.T) {
 	}
 	expect(t, "connections to the inner server", reached.Load(), 0)
 }
+
+func TestRefusalOfHTTPNamesTheSetting(t *testing.T) {
+	t.Parallel()
+	guard, err := NewGuard(nil, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := guard.CheckURL("http://10.1.0.7:8000/hooks"); err == nil || !strings.Contains(err.Error(), "callback_allow_cidr") {
+		t.Errorf("the error is %v, want it to name callback_allow_cidr", err)
+	}
+}
