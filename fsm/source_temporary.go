@@ -5,11 +5,11 @@ import (
 	"strings"
 )
 
-// A temporary destination gives a developer copies of a source's webhooks. It must not affect the source's other destinations, so
-// it stands outside of everything that they share:
+// A temporary destination gives a developer copies of a source's webhooks. It must not affect the source's other destinations:
 //
-//   - The Directory lists it apart from the tenant's sources. So it has no quota, causes no warning, and is no taker of a webhook.
-//   - Its events have no dedupe records, and count in no total of the tenant. Only the limits below apply to them.
+//   - The Directory lists temporary destinations apart from the tenant's sources. So they have no quota and cause no warning, and a
+//     webhook that only they get still counts as unmatched.
+//   - Their events have no dedupe records, and count in no total of the tenant. Only the limits below apply to these events.
 //
 // Temporary destinations need Level9.
 
@@ -76,7 +76,8 @@ func (m *Machine) keepTemporary(c AcceptEvent, s *Source) *Event {
 	e := m.newEvent(&c, s, s.Destination)
 	exceedsLimits := func() bool {
 		own := m.events.sources[s.ID]
-		return own.count() >= MaxTemporaryEvents || own.count() > 0 && own.bytes+e.size() > MaxTemporaryBytes
+		exceedsBytes := own.count() > 0 && own.bytes+e.size() > MaxTemporaryBytes
+		return own.count() >= MaxTemporaryEvents || exceedsBytes
 	}
 	for exceedsLimits() {
 		m.events.remove(m.events.first(queueOf(kindParked, s.ID)))

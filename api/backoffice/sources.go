@@ -332,7 +332,8 @@ func (v *visit) sourceInPath(ctx context.Context, q types.SourceQuery) (*openSou
 	name := v.r.PathValue("destination")
 	isOnly := name == firstDestination && o.Several == nil
 	isTemporary := slices.ContainsFunc(s.TemporaryDestinations, func(d types.Destination) bool { return d.Name == name })
-	if name == "" || (isOnly || isTemporary) && v.r.PathValue("action") == "" {
+	showsSource := (isOnly || isTemporary) && v.r.PathValue("action") == ""
+	if name == "" || showsSource {
 		return o, nil
 	}
 	if i := slices.IndexFunc(o.Several, func(d *openSource) bool { return d.Destination == name }); i >= 0 {

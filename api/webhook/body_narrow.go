@@ -89,7 +89,8 @@ type batch struct {
 func (b *batch) add(r Request, e Event) error {
 	b.events = append(b.events, e)
 	b.bytes += len(e.Payload)
-	isLarge := len(b.events) > smallBatchEvents || len(b.events) > 1 && b.bytes > smallBatchBytes
+	isHeavyBatch := len(b.events) > 1 && b.bytes > smallBatchBytes
+	isLarge := len(b.events) > smallBatchEvents || isHeavyBatch
 	switch {
 	case len(b.events) > MaxEvents:
 		return fmt.Errorf("%w: %w", ErrUnreadable, errTooManyIDs)

@@ -21,7 +21,8 @@ const (
 
 // isForOneDestination reports whether an event is a test or a copy that no other destination may get by a replay.
 func isForOneDestination(e *fsm.Event) bool {
-	return e.Temporary() || e.Synthetic && strings.HasPrefix(e.ProviderID, ownPayloadPrefix)
+	hasOwnPayload := e.Synthetic && strings.HasPrefix(e.ProviderID, ownPayloadPrefix)
+	return e.Temporary() || hasOwnPayload
 }
 
 // testDestination delivers a payload of your own to one destination, regardless of its eventTypes and filter. The event is

@@ -21,7 +21,8 @@ func (d *destination) excuses(a attemptStart, out outcome) bool {
 	ordered := orderKey(e) != 0
 	// Below Level7, an excused attempt is not recorded, so nobody would be warned of an outage that has only such attempts.
 	isRecorded := d.term.outbox.Directory().HasLevel(fsm.Level7)
-	if !out.failing() || ordered && !isRecorded {
+	mustCount := ordered && !isRecorded
+	if !out.failing() || mustCount {
 		return false
 	}
 

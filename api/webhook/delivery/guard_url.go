@@ -27,7 +27,7 @@ func (g *Guard) CheckURL(raw string) error {
 	}
 	secure := u.Scheme == "https"
 	if !secure && len(g.allowed) == 0 {
-		return errors.New("the URL must begin with https://, unless an operator adds its private address to callback_allow_cidr")
+		return errors.New("the URL must begin with https://, unless an operator adds the destination's private address to callback_allow_cidr")
 	}
 	port, err := portOf(u)
 	if err != nil {

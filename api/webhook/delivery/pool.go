@@ -96,7 +96,7 @@ type slot struct {
 	pool    *pool
 	source  fsm.SourceID
 	tenant  fsm.TenantID
-	failing bool    // the destination's last attempt had failed when the slot was taken, or it is temporary
+	failing bool    // the destination is temporary, or its last attempt had failed when the slot was taken
 	from    *budget // pool.own or pool.shared
 	bytes   int     // the reserved memory
 }

@@ -19,7 +19,7 @@ type delivery struct {
 	event   *fsm.Event
 	source  *fsm.Source
 	tenant  *fsm.Tenant
-	options []byte // those of the source that received the event; set only if the destination has a ResignSecret
+	options []byte // the options of the source that received the event; set only if the destination has a ResignSecret
 }
 
 // number is the number of the attempt, counted from 1 over all attempts of the event.

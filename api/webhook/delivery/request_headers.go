@@ -85,7 +85,7 @@ func (d delivery) headers(provider http.Header, body []byte, contentType string,
 // traceparentFormat matches the header traceparent of W3C Trace Context. Versions after 00 may add fields.
 var traceparentFormat = regexp.MustCompile(`^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]{2}(-[!-~]{1,200})?$`)
 
-// addTrace passes the provider's traceparent on, unless the delivery has such a header already, or the provider's is malformed.
+// addTrace passes the provider's header traceparent on, unless that header is malformed, or the delivery has one already.
 func addTrace(to, provider http.Header) {
 	values := provider[traceHeader]
 	if len(values) != 1 || to[traceHeader] != nil {

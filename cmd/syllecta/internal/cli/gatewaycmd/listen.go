@@ -84,7 +84,8 @@ func newListen(t *cli.Terminal) *cobra.Command {
 // serviceAt checks the value of --to.
 func serviceAt(text string) (*service, error) {
 	u, err := url.Parse(input.Value(text))
-	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" {
+	isHTTP := err == nil && (u.Scheme == "http" || u.Scheme == "https")
+	if !isHTTP || u.Hostname() == "" {
 		return nil, cli.UsageErrorf("--to must be the URL of your service, such as http://localhost:3000/webhooks")
 	}
 	return newService(u), nil
