@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -126,14 +127,7 @@ func (m *membership) initialVoters() (voters []raft.Server, reason string) {
 	}
 
 	if len(voters) != expect {
-		reason := fmt.Sprintf("%d of %d expected nodes are here", len(voters), expect)
-		if len(voters) > expect {
-			reason += ": start only the expected number first, and the others after the cluster exists"
-		}
-		if rejected := m.bootstrap.describeRejected(); rejected != "" {
-			reason += "; not counted: " + rejected
-		}
-		return nil, reason
+		return nil, m.whyNotExpected(len(voters))
 	}
 	if !m.bootstrap.hasSurveyed() {
 		return nil, "looking for an existing cluster"
@@ -144,6 +138,24 @@ func (m *membership) initialVoters() (voters []raft.Server, reason string) {
 	}
 	slices.SortFunc(voters, func(a, b raft.Server) int { return cmp.Compare(a.ID, b.ID) })
 	return voters, ""
+}
+
+// whyNotExpected explains why a bootstrap waits, if gossip has found another number of nodes than the expected one.
+func (m *membership) whyNotExpected(found int) string {
+	reason := fmt.Sprintf("%d of %d expected nodes are here", found, m.cfg.BootstrapExpect)
+	rejected := m.bootstrap.describeRejected()
+	switch {
+	case found > m.cfg.BootstrapExpect:
+		reason += ": start only the expected number first, and the others after the cluster exists"
+	case rejected == "":
+		_, raftPort, _ := net.SplitHostPort(m.cfg.RaftAdvertise) // Config.validate has checked the addresses
+		_, gossipPort, _ := net.SplitHostPort(cmp.Or(m.cfg.GossipAdvertise, m.cfg.GossipAddr))
+		reason += fmt.Sprintf("; if the others run, open the gossip port %s for TCP and UDP, and Raft's port %s", gossipPort, raftPort)
+	}
+	if rejected != "" {
+		reason += "; not counted: " + rejected
+	}
+	return reason
 }
 
 // agree asks all initial voters whether they see the same nodes. If they all do, it asks them a second time, to save their

@@ -207,20 +207,12 @@ func (l *leadership) callElection() error {
 
 // timeoutNow tells a voter to call an election. It does not wait for the reply, which a hung node never sends.
 func (l *leadership) timeoutNow(to raft.Server, planned bool) {
-	term := l.raft.CurrentTerm()
 	l.tasks.start(func() {
 		request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 		if planned {
 			raftwrap.MarkPlanned(request, l.clusterView.self)
 		}
-		// After a restart of the voter, each idle connection in raft's pool fails once, without delay. So try often enough
-		// to get past all of those connections.
-		began := time.Now()
-		for range maxRaftConns + 1 {
-			err := l.transport.TimeoutNow(to.ID, to.Address, request, &raft.TimeoutNowResponse{})
-			if err == nil || l.raft.CurrentTerm() != term || time.Since(began) > l.cfg.electionTimeout()/3 {
-				return
-			}
+		if err := l.transport.TimeoutNow(to.ID, to.Address, request, &raft.TimeoutNowResponse{}); err != nil {
 			l.log.Debug("cannot ask for an election", "peer", to.ID, "error", err)
 		}
 	})

@@ -86,6 +86,19 @@ func (c *callers) clones(now time.Time) (found []Clone) {
 	return sortedClones(found)
 }
 
+// watchClones returns the clones that call this node now. It logs each pair of them that is not known yet.
+func (n *Node) watchClones(known []Clone) []Clone {
+	found := n.handshake.callers.clones(time.Now())
+	for i := 1; i < len(found); i++ {
+		one, other := found[i-1], found[i]
+		isKnown := slices.Contains(known, one) && slices.Contains(known, other)
+		if one.ID == other.ID && !isKnown {
+			n.log.Error("two nodes have the same id", "peer", one.ID, "address", one.RaftAddr, "otherAddress", other.RaftAddr)
+		}
+	}
+	return found
+}
+
 // callerConn is a member's connection to the peer service. It notes each request.
 type callerConn struct {
 	net.Conn

@@ -36,6 +36,8 @@ var harmless = regexp.MustCompile(`^(` + strings.Join([]string{
 	// Gossip packets with the wrong label come from another cluster, or from a node that has only just joined this one.
 	// contactPeer already logs the peers that it rejects.
 	`memberlist: .*label`,
+	// Gossip cannot tell a node that has moved from a copy of a node. Node.watchClones can, and logs the copies.
+	`memberlist: Conflicting address`,
 }, "|") + `)`)
 
 // raftLogger makes raft, which logs through hclog, log through slog.
@@ -118,20 +120,16 @@ func gossipLogger(logger *slog.Logger) *log.Logger { return log.New(&lineLogger{
 type lineLogger struct{ logger *slog.Logger }
 
 var (
-	gossipLevel    = regexp.MustCompile(`^\[[A-Z]+\] `)
-	gossipConflict = regexp.MustCompile(`^memberlist: Conflicting address for (\S+)\. Mine: (\S+) Theirs: (\S+)`)
-	gossipNoUDP    = regexp.MustCompile(`^memberlist: Was able to connect to (\S+) over TCP but UDP probes failed`)
+	gossipLevel = regexp.MustCompile(`^\[[A-Z]+\] `)
+	gossipNoUDP = regexp.MustCompile(`^memberlist: Was able to connect to (\S+) over TCP but UDP probes failed`)
 )
 
 // Write implements io.Writer for one line of a log.Logger.
 func (w *lineLogger) Write(line []byte) (int, error) {
 	level := string(gossipLevel.Find(line))
 	msg := strings.TrimSpace(string(line[len(level):]))
-	conflict := gossipConflict.FindStringSubmatch(msg)
 	noUDP := gossipNoUDP.FindStringSubmatch(msg)
 	switch {
-	case conflict != nil:
-		w.logger.Error("two nodes have the same id", "peer", conflict[1], "address", conflict[2], "otherAddress", conflict[3])
 	case noUDP != nil:
 		w.logger.Warn("a peer responds over TCP but not over UDP; open its gossip port for UDP", "peer", noUDP[1])
 	case strings.HasPrefix(level, "[ERR") && !harmless.MatchString(msg):

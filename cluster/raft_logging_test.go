@@ -131,8 +131,7 @@ func TestGossipLogger(t *testing.T) {
 		{"[ERR] memberlist: failed to receive: no installed keys could decrypt the message", "ERROR"},
 		{"[ERR] memberlist: Push/Pull with n3 failed: connect: connection refused", "DEBUG"},
 		{"[ERR] memberlist: discarding packet with unacceptable label", "DEBUG"},
-		{"[ERR] memberlist: Conflicting address for n3. Mine: 10.0.0.13:4200 Theirs: 10.0.0.17:4200 Old state: 0",
-			"ERROR two nodes have the same id peer=n3 address=10.0.0.13:4200 otherAddress=10.0.0.17:4200"},
+		{"[ERR] memberlist: Conflicting address for n3. Mine: 10.0.0.13:4200 Theirs: 10.0.0.17:4200 Old state: 0", "DEBUG"},
 		{"[WARN] memberlist: Was able to connect to n3 over TCP but UDP probes failed, network may be misconfigured",
 			"WARN a peer responds over TCP but not over UDP; open its gossip port for UDP peer=n3"},
 	} {

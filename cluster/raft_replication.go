@@ -30,6 +30,20 @@ type progress struct {
 	received uint64 // bytes of snapshots
 }
 
+// progressOf returns the progress in a member's status. Entries after the index upTo do not count.
+func progressOf(status *PingReply, upTo uint64) progress {
+	return progress{
+		last:     min(status.Last, upTo),
+		queued:   min(status.RaftApplied, upTo),
+		applied:  min(status.Applied, upTo),
+		received: status.Received,
+	}
+}
+
+func (p progress) plus(other progress) progress {
+	return progress{p.last + other.last, p.queued + other.queued, p.applied + other.applied, p.received + other.received}
+}
+
 // standstill records the progress of a member, and since when that progress is unchanged.
 type standstill struct {
 	at    progress
@@ -66,7 +80,7 @@ func (m *membership) restartReplication(context.Context) error {
 			delete(m.replication.members, s.ID)
 			continue
 		}
-		at := progress{last: h.reply.Last, queued: h.reply.RaftApplied, applied: h.reply.Applied, received: h.reply.Received}
+		at := progressOf(&h.reply, last)
 		still := m.replication.note(s.ID, at, at.last < last || at.queued < commit, now)
 		calledRecently := !m.replication.electionAt.IsZero() && now.Sub(m.replication.electionAt) < stallPause
 		if still < stallAfter || calledRecently {
@@ -82,9 +96,10 @@ func (m *membership) restartReplication(context.Context) error {
 }
 
 // watchStart watches this node between winning an election and being ready to serve, until ctx ends. Raft keeps a leader as
-// long as its heartbeats arrive, even a leader that never serves. So if the node makes no progress, it calls an election. If
-// that does not end its term, the node exits.
+// long as its heartbeats arrive, even a leader that never serves. So if neither this node nor another voter makes
+// progress, this node calls an election. If that does not end its term, the node exits.
 func (l *leadership) watchStart(ctx context.Context) {
+	// Each failed attempt to start the term appends a barrier entry to the log. These entries must not count as progress.
 	last := l.raft.LastIndex()
 	patience := time.Duration(l.cfg.RaftMultiplier) * startTermTimeout
 	watch := replicationWatch{members: make(map[raft.ServerID]standstill)}
@@ -99,10 +114,7 @@ func (l *leadership) watchStart(ctx context.Context) {
 		sum := progress{applied: l.state.applied.get()}
 		for _, s := range l.clusterView.voters() {
 			h, _ := l.peers.get(s.ID)
-			// Each failed attempt to start the term appends a barrier entry to the log. These entries must not count as
-			// progress, so count only up to `last`, which is where the log ended when the watch began.
-			sum.last += min(h.reply.Last, last)
-			sum.received += h.reply.Received
+			sum = sum.plus(progressOf(&h.reply, last))
 		}
 		switch still := watch.note(l.clusterView.self, sum, true, time.Now()); {
 		case still >= max(stallAfter, 2*patience):

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
 )
 
 // tcpStream is a wire without the hello.
@@ -119,4 +121,58 @@ func startPlainRaft(t *testing.T, transport raft.Transport, servers ...raft.Serv
 		}
 	})
 	return node
+}
+
+// TestElectionsGetPastStaleConnections sends each request of an election over a connection that the peer has closed since the
+// last request, as a restart does.
+func TestElectionsGetPastStaleConnections(t *testing.T) {
+	t.Parallel()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	accepted := make(chan net.Conn, 8)
+	peer := newRaftTransport(tcpStream{tappedListener{listener, accepted}}, nil, Config{}.withDefaults().Logger)
+	t.Cleanup(func() { peer.Close() })
+	go func() {
+		for {
+			select {
+			case rpc := <-peer.Consumer():
+				rpc.Respond(&raft.RPCHeader{}, nil)
+			case <-t.Context().Done():
+				return
+			}
+		}
+	}()
+
+	own := raftwrap.NewTransport(newTCPTransport(t), nil, nil, time.Hour)
+	at := peer.LocalAddr()
+	preVote := func() error {
+		return own.RequestPreVote("n1", at, &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{})
+	}
+	vote := func() error {
+		return own.RequestVote("n1", at, &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{})
+	}
+	timeout := func() error { return own.TimeoutNow("n1", at, &raft.TimeoutNowRequest{}, &raft.TimeoutNowResponse{}) }
+	for i, send := range []func() error{vote, preVote, vote, timeout} {
+		if err := send(); err != nil {
+			t.Fatalf("request %d: %v", i, err)
+		}
+		(<-accepted).Close()
+	}
+}
+
+// tappedListener shows each connection that it accepts.
+type tappedListener struct {
+	net.Listener
+	accepted chan<- net.Conn
+}
+
+// Accept implements net.Listener.
+func (l tappedListener) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err == nil {
+		l.accepted <- conn
+	}
+	return conn, err
 }

@@ -116,6 +116,71 @@ func TestSimSlowReplayCausesNoElection(t *testing.T) {
 	}
 }
 
+// restartBesideADeadNode fills the log, and restarts a follower that the leader needs for its majority. It returns that follower.
+func (c *simCluster) restartBesideADeadNode(entries int, applyTime time.Duration) *simNode {
+	leader := c.waitLeader()
+	for range entries {
+		if _, _, err := leader.process.Load().Propose(c.t.Context()); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	dead, restarted := c.others(leader)[0], c.others(leader)[1]
+	c.crash(dead)
+	c.crash(restarted)
+	// This entry reaches no follower, so the restarted node cannot win an election. The leader steps down meanwhile.
+	c.propose(leader, time.Second, simClaim("unanswered", "owner", time.Minute), 0)
+	time.Sleep(time.Second)
+	c.applyTime = applyTime
+	c.restart(restarted)
+	c.applyTime = 0
+	return restarted
+}
+
+// TestSimWritesGoOnDuringAReplay: the cluster serves long before the follower has replayed its log, which takes 12 s.
+func TestSimWritesGoOnDuringAReplay(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	const entries, applyTime = 6_000, 2 * time.Millisecond
+	inSimulation(t, 3, 17, func(t *testing.T, c *simCluster) {
+		old := c.waitLeader()
+		restarted := c.restartBesideADeadNode(entries, applyTime)
+		began := time.Now()
+		for restarted.process.Load().applier.applied.get() < entries {
+			if took := c.untilWrite(); took > 3*time.Second {
+				t.Fatalf("no write for %v", took)
+			}
+			time.Sleep(simPoll)
+		}
+		if took := time.Since(began); took > entries*applyTime*5/4 {
+			t.Errorf("the replay took %v", took)
+		}
+		if c.waitLeader() != old {
+			t.Error("the leader has changed")
+		}
+	})
+}
+
+// TestSimLeaderWaitsForASlowReplay: the follower responds to nothing for longer than stallAfter, but it makes progress.
+func TestSimLeaderWaitsForASlowReplay(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	const entries, applyTime = 400, time.Second
+	inSimulation(t, 3, 17, func(t *testing.T, c *simCluster) {
+		healthy := c.waitLeader().process.Load()
+		c.restartBesideADeadNode(entries, applyTime)
+		time.Sleep(4 * time.Second) // for the first election
+		term := healthy.raft.CurrentTerm()
+		select {
+		case err := <-healthy.Fatal():
+			t.Fatalf("the healthy node has exited: %v", err)
+		case <-time.After(entries*applyTime + time.Minute):
+		}
+		if got := healthy.raft.CurrentTerm(); got != term || !healthy.IsLeader() {
+			t.Errorf("the term is %d after the replay, want %d with the healthy node as leader", got, term)
+		}
+	})
+}
+
 // TestSimLargeEntriesWaitOnDisk: a follower with a slow state machine holds only a part of the entries that it has missed in memory.
 func TestSimLargeEntriesWaitOnDisk(t *testing.T) {
 	testcluster.Long(t)

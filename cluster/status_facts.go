@@ -173,6 +173,7 @@ func (n *Node) sample(ctx context.Context) {
 	for i := 0; ; i = (i + 1) % len(window) {
 		api := n.askAPI()
 		secrets := n.secretPrints()
+		clones := n.watchClones(n.ownFacts.get().Clones)
 		old := window[i]
 		now := reading{latenciesOf(n.metrics.storeSeconds), latenciesOf(n.metrics.commitSeconds), api}
 		window[i] = now
@@ -187,7 +188,7 @@ func (n *Node) sample(ctx context.Context) {
 			f.StoreP99 = now.store.since(old.store).steadyP99()
 			f.CommitP99 = now.commit.since(old.commit).steadyP99()
 			f.SnapshotFailures, f.SnapshotError = n.snapshots.Failures(FactsWindow)
-			f.Clones = n.handshake.callers.clones(time.Now())
+			f.Clones = clones
 			if c := n.handshake.certificates; c != nil {
 				f.CertificateEndMs = c.expires().UnixMilli()
 			}

@@ -53,7 +53,8 @@ func testThreeAddresses(t *testing.T) {
 	for i, n := range c.Nodes {
 		n.Start()
 		if i < 2 {
-			wantReason(t, n, "of 3 expected nodes are here")
+			_, gossipPort, _ := net.SplitHostPort(n.Ports.Gossip)
+			wantReason(t, n, "of 3 expected nodes are here; if the others run, open the gossip port "+gossipPort)
 		}
 	}
 	for _, n := range c.Nodes {

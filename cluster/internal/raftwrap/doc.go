@@ -28,6 +28,10 @@
 //   - Successful heartbeats do not end the backoff after failed replication, so a follower that has come back gets no entries
 //     for up to 10 s.
 //     (transport.go, awaitReturn: TestSimReturnedNodeTakesOver)
+//   - A request for a vote is sent once, even if it meets an idle connection to a peer that has restarted.
+//     (elections.go, pastStaleConns: TestElectionsGetPastStaleConnections, TestStaleRequestsAreRepeatedOnlyInTime)
+//   - A restarted follower responds to nobody until it has queued its whole log for the state machine.
+//     (replay.go, replay: TestSimWritesGoOnDuringAReplay, TestStepsOfAReplay)
 //   - A leader keeps its leadership as long as its heartbeats arrive, even if none of its entries do.
 //     (cluster/raft_replication.go, restartReplication: TestSimStuckReplication, TestSimLeaderThatCannotStart)
 //   - Raft reads a follower's id without holding the mutex that guards it. The id never changes, so the race detector is told

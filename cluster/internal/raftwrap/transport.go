@@ -52,7 +52,9 @@ type Transport struct {
 	// patience returns how long a follower that does not respond still counts as alive. If it returns 0, raft's leader lease
 	// decides that.
 	patience func() time.Duration
-	contacts contacts
+	// retryWithin is how long a request of an election may be repeated; see pastStaleConns.
+	retryWithin time.Duration
+	contacts    contacts
 	// The map `away` has an entry for each follower whose replication waits in awaitReturn. The key is the follower's id,
 	// and the value is a channel. When the follower next answers a heartbeat, the entry is removed and the channel is
 	// closed.
@@ -62,7 +64,7 @@ type Transport struct {
 }
 
 // NewTransport wraps t, which must also implement raft.WithPreVote and raft.WithClose.
-func NewTransport(t raft.Transport, logs *Log, patience func() time.Duration) *Transport {
+func NewTransport(t raft.Transport, logs *Log, patience func() time.Duration, electionTimeout time.Duration) *Transport {
 	return &Transport{
 		closableTransport: t.(closableTransport),
 		logs:              logs,
@@ -72,12 +74,30 @@ func NewTransport(t raft.Transport, logs *Log, patience func() time.Duration) *T
 		done:              make(chan struct{}),
 		made:              time.Now(),
 		patience:          patience,
+		retryWithin:       electionTimeout / 3,
 		contacts:          contacts{byID: make(map[raft.ServerID]*contact)},
 	}
 }
 
 // Attach tells the transport which raft uses it. Call it once that raft has started.
 func (t *Transport) Attach(r *raft.Raft) { t.raft.Store(r) }
+
+// term returns raft's current term, or 0 before Attach.
+func (t *Transport) term() uint64 {
+	if r := t.raft.Load(); r != nil {
+		return r.CurrentTerm()
+	}
+	return 0
+}
+
+// committed returns the index of the last entry that raft knows to be committed, or 0 before Attach. Loading a snapshot raises
+// only raft's applied index.
+func (t *Transport) committed() uint64 {
+	if r := t.raft.Load(); r != nil {
+		return max(r.CommitIndex(), r.AppliedIndex())
+	}
+	return 0
+}
 
 // Wait waits for the heartbeats that are still in flight. Raft must have shut down, so that it sends no more.
 func (t *Transport) Wait() { t.contacts.asking.Wait() }
@@ -217,13 +237,10 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.passed }
 // answered the message itself, and raft does not get the message.
 func (t *Transport) Run(ctx context.Context, see func(*raft.RPC) error, answer func(*raft.RPC) bool) {
 	defer close(t.done)
+	var steps replay
 	for {
-		var rpc raft.RPC
-		select {
-		case rpc = <-t.closableTransport.Consumer():
-		case rpc = <-t.waiting:
-		case rpc = <-t.heartbeats:
-		case <-ctx.Done():
+		rpc, ok := t.receive(ctx, &steps)
+		if !ok {
 			return
 		}
 		if err := see(&rpc); err != nil {
@@ -237,10 +254,41 @@ func (t *Transport) Run(ctx context.Context, see func(*raft.RPC) error, answer f
 			continue
 		}
 		t.notePlannedElection(rpc.Command)
+		if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
+			rpc.Command = steps.limit(request, t.committed())
+		}
 		select {
 		case t.passed <- rpc:
 		case <-ctx.Done():
 			rpc.Respond(nil, raft.ErrTransportShutdown)
+		}
+	}
+}
+
+// receive returns the next incoming message, or false if ctx has ended. While it waits, it passes the steps of a replay to raft.
+func (t *Transport) receive(ctx context.Context, steps *replay) (raft.RPC, bool) {
+	for {
+		var toRaft chan raft.RPC // nil, and so never ready, unless a step is due
+		var outcome chan raft.RPCResponse
+		step := steps.next(t.committed())
+		if step != nil {
+			toRaft = t.passed
+			outcome = make(chan raft.RPCResponse, 1)
+		}
+
+		select {
+		case toRaft <- raft.RPC{Command: step, RespChan: outcome}:
+			steps.outcome = outcome
+		case response := <-steps.outcome:
+			steps.ended(response)
+		case rpc := <-t.closableTransport.Consumer():
+			return rpc, true
+		case rpc := <-t.waiting:
+			return rpc, true
+		case rpc := <-t.heartbeats:
+			return rpc, true
+		case <-ctx.Done():
+			return raft.RPC{}, false
 		}
 	}
 }

@@ -24,6 +24,8 @@ spec:
   ports:
     - {name: https, port: 4000}
     - {name: raft, port: 4100}
+    - {name: gossip, port: 4200}
+    - {name: gossip-udp, port: 4200, protocol: UDP}
 ---
 apiVersion: v1
 kind: Service
