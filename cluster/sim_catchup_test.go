@@ -97,12 +97,7 @@ func TestSimSlowReplayCausesNoElection(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			inSimulation(t, 3, 17, func(t *testing.T, c *simCluster) {
-				leader := c.waitLeader().process.Load()
-				for range entries {
-					if _, _, err := leader.Propose(t.Context()); err != nil {
-						t.Fatal(err)
-					}
-				}
+				c.fillLog(entries)
 				c.applyTime = applyTime
 				restart(c)
 				time.Sleep(4 * time.Second) // for the first election
@@ -116,14 +111,20 @@ func TestSimSlowReplayCausesNoElection(t *testing.T) {
 	}
 }
 
-// restartBesideADeadNode fills the log, and restarts a follower that the leader needs for its majority. It returns that follower.
-func (c *simCluster) restartBesideADeadNode(entries int, applyTime time.Duration) *simNode {
-	leader := c.waitLeader()
+// fillLog commits empty entries.
+func (c *simCluster) fillLog(entries int) {
+	leader := c.waitLeader().process.Load()
 	for range entries {
-		if _, _, err := leader.process.Load().Propose(c.t.Context()); err != nil {
+		if _, _, err := leader.Propose(c.t.Context()); err != nil {
 			c.t.Fatal(err)
 		}
 	}
+}
+
+// restartBesideADeadNode fills the log, and restarts a follower that the leader needs for its majority. It returns that follower.
+func (c *simCluster) restartBesideADeadNode(entries int, applyTime time.Duration) *simNode {
+	leader := c.waitLeader()
+	c.fillLog(entries)
 	dead, restarted := c.others(leader)[0], c.others(leader)[1]
 	c.crash(dead)
 	c.crash(restarted)
@@ -157,6 +158,30 @@ func TestSimWritesGoOnDuringAReplay(t *testing.T) {
 		if c.waitLeader() != old {
 			t.Error("the leader has changed")
 		}
+	})
+}
+
+// TestSimElectionDuringAReplay: the leader dies, and the other two nodes elect a leader before the replay of 12 s has ended.
+func TestSimElectionDuringAReplay(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	inSimulation(t, 3, 17, func(t *testing.T, c *simCluster) {
+		leader := c.waitLeader()
+		c.fillLog(6_000)
+		restarted := c.others(leader)[0]
+		c.crash(restarted)
+		c.applyTime = 2 * time.Millisecond
+		c.restart(restarted)
+		c.applyTime = 0
+		replaying := restarted.process.Load()
+		c.eventually(3*time.Second, "start of the replay", func() bool { return replaying.applier.applied.get() > 500 })
+
+		term := replaying.raft.CurrentTerm()
+		c.crash(leader)
+		c.eventually(3*time.Second, "election", func() bool {
+			_, elected := replaying.raft.LeaderWithID()
+			return elected != "" && replaying.raft.CurrentTerm() > term
+		})
 	})
 }
 

@@ -31,13 +31,13 @@ func (t *Transport) TimeoutNow(id raft.ServerID, to raft.ServerAddress,
 //
 // After a peer has restarted, each idle connection in raft's pool fails once, without delay. Raft (1.8.0) sends each of these
 // requests only once, so each such connection would cost an election timeout. A request is not repeated after the term has
-// changed, or once t.retryWithin has passed, because it could then disturb a later election.
+// changed, or once t.moment has passed, because it could then disturb a later election.
 func (t *Transport) pastStaleConns(send func() error) error {
 	began := time.Now()
 	term := t.term()
 	err := send()
 	for range MaxIdleConns {
-		outdated := t.term() != term || time.Since(began) > t.retryWithin
+		outdated := t.term() != term || time.Since(began) > t.moment
 		if err == nil || outdated {
 			break
 		}

@@ -1,6 +1,10 @@
 package raftwrap
 
-import "github.com/hashicorp/raft"
+import (
+	"time"
+
+	"github.com/hashicorp/raft"
+)
 
 // replay lets a follower apply a long committed log in steps, and respond to other nodes between the steps.
 //
@@ -12,8 +16,12 @@ import "github.com/hashicorp/raft"
 // never falls further behind its own log. Further requests, the steps, commit the rest. A step is a request that the leader
 // could have sent, and raft checks its term and its position in the log as usual.
 //
-// Only [Transport.Run] uses a replay. The zero value has no steps to take.
+// Raft takes each step for a sign of the leader. So the steps pause while the leader is silent, or no election could begin.
+//
+// Only [Transport.Run] uses a replay.
 type replay struct {
+	maxSilence time.Duration
+	heard      time.Time // when the last request or heartbeat arrived
 	// rest has no entries, and has the leader's commit index. It is nil if no step is left.
 	rest *raft.AppendEntriesRequest
 	// outcome receives raft's response to the last step. It is nil unless raft is working on a step.
@@ -23,6 +31,7 @@ type replay struct {
 // limit returns a request that commits at most one step's entries, and leaves the other entries to later steps. The
 // parameter committed is the index of the last entry that this node knows to be committed.
 func (p *replay) limit(request *raft.AppendEntriesRequest, committed uint64) *raft.AppendEntriesRequest {
+	p.heard = time.Now()
 	if request.LeaderCommitIndex <= committed+MaxAppendEntries {
 		return request
 	}
@@ -44,12 +53,12 @@ func upToOneStep(request *raft.AppendEntriesRequest, committed uint64) *raft.App
 	return &limited
 }
 
-// next returns the next step, or nil if there is none or raft is still working on the last one.
+// next returns the next step, or nil if none is due now.
 func (p *replay) next(committed uint64) *raft.AppendEntriesRequest {
 	if p.rest != nil && p.rest.LeaderCommitIndex <= committed {
 		p.rest = nil
 	}
-	if p.rest == nil || p.outcome != nil {
+	if p.rest == nil || p.outcome != nil || time.Since(p.heard) > p.maxSilence {
 		return nil
 	}
 	return upToOneStep(p.rest, committed)

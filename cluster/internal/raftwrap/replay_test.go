@@ -3,6 +3,7 @@ package raftwrap
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -25,7 +26,7 @@ func TestStepsOfAReplay(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			var steps replay
+			steps := replay{maxSilence: time.Hour}
 			first := steps.limit(&c.request, 10)
 			if len(first.Entries) != len(c.request.Entries) {
 				t.Fatalf("the request has %d entries left", len(first.Entries))

@@ -52,9 +52,9 @@ type Transport struct {
 	// patience returns how long a follower that does not respond still counts as alive. If it returns 0, raft's leader lease
 	// decides that.
 	patience func() time.Duration
-	// retryWithin is how long a request of an election may be repeated; see pastStaleConns.
-	retryWithin time.Duration
-	contacts    contacts
+	// moment is well below the election timeout, and above the interval of heartbeats.
+	moment   time.Duration
+	contacts contacts
 	// The map `away` has an entry for each follower whose replication waits in awaitReturn. The key is the follower's id,
 	// and the value is a channel. When the follower next answers a heartbeat, the entry is removed and the channel is
 	// closed.
@@ -74,7 +74,7 @@ func NewTransport(t raft.Transport, logs *Log, patience func() time.Duration, el
 		done:              make(chan struct{}),
 		made:              time.Now(),
 		patience:          patience,
-		retryWithin:       electionTimeout / 3,
+		moment:            electionTimeout / 3,
 		contacts:          contacts{byID: make(map[raft.ServerID]*contact)},
 	}
 }
@@ -237,7 +237,7 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.passed }
 // answered the message itself, and raft does not get the message.
 func (t *Transport) Run(ctx context.Context, see func(*raft.RPC) error, answer func(*raft.RPC) bool) {
 	defer close(t.done)
-	var steps replay
+	steps := replay{maxSilence: t.moment}
 	for {
 		rpc, ok := t.receive(ctx, &steps)
 		if !ok {
