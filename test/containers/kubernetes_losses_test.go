@@ -56,6 +56,7 @@ func TestKubernetesUpdateWaitsForAPendingPod(t *testing.T) {
 func TestKubernetesMendAPod(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 3)
+	l.customise("4Gi", "2Gi")
 	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
 	l.sh(`kubectl wait --for=jsonpath={.status.availableReplicas}=3 statefulset/syllecta --timeout 4m
 		kubectl patch statefulset/syllecta --patch '{"spec": {"updateStrategy": {"type": "OnDelete", "rollingUpdate": null}}}'
@@ -64,7 +65,9 @@ func TestKubernetesMendAPod(t *testing.T) {
 	l.await("kubectl get pod/syllecta-0", "CrashLoopBackOff")
 
 	before := l.podIDs("")
+	l.customise()
 	l.follow("Mend a pod that crashes")
+	l.checkCustomised()
 	l.checkReplaced(before)
 	l.awaitVoters(3)
 	jobs.stop()
@@ -120,6 +123,7 @@ func TestKubernetesLostVolumeAndRenewal(t *testing.T) {
 func TestKubernetesMajorityLost(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 3)
+	l.customise()
 	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
 	jobs.stop()
 	l.awaitVoters(3)
@@ -130,6 +134,7 @@ func TestKubernetesMajorityLost(t *testing.T) {
 	l.follow("Majority lost")
 	l.awaitVoters(3)
 	l.sh("kubectl exec syllecta-2 -- syllecta cluster status | grep syllecta-0c")
+	l.checkCustomised()
 	jobs.checkResults()
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,6 +23,25 @@ func (l *lab) start(b *build) endpoint {
 		ip:      l.sh("kubectl get service/syllecta-api --output jsonpath={.spec.clusterIP}"),
 		caFile:  filepath.Join(l.home, "tls/ca.pem"),
 		apiKey:  apiKeyPattern.FindString(l.sh("kubectl exec syllecta-0 -- syllecta key create --tenant shop")),
+	}
+}
+
+// customise writes the page's example of kustomization.yaml, in which the operator has replaced some values.
+func (l *lab) customise(oldAndNew ...string) {
+	l.t.Helper()
+	example := blocksOf(l.t, kubernetesPage, "yaml")["Change the manifests"][0]
+	edited := strings.NewReplacer(oldAndNew...).Replace(example)
+	l.must(os.WriteFile(filepath.Join(l.home, "kustomization.yaml"), []byte(edited), 0o600))
+}
+
+// checkCustomised fails the test unless each pod has the memory limit and the user id of that example.
+func (l *lab) checkCustomised() {
+	l.t.Helper()
+	const columns = ":spec.containers[0].resources.limits.memory,:spec.securityContext.runAsUser"
+	for pod := range strings.Lines(l.sh("kubectl get pods --no-headers --output 'custom-columns=" + columns + "'")) {
+		if got := strings.Join(strings.Fields(pod), " "); got != "4Gi 10001" {
+			l.t.Errorf("a pod has the limit and the user %q", got)
+		}
 	}
 }
 
@@ -64,6 +84,7 @@ func TestKubernetesUpgradeOfARelease(t *testing.T) {
 	l := newLab(t, 3)
 	jobs := l.startTraffic(l.start(released), client.WithoutRetries())
 	before := l.podIDs("")
+	l.sh("rm syllecta.yaml kustomization.yaml") // the release's page wrote neither
 	l.install(current)
 	l.sh(l.recipe("Update")[1])
 	l.checkReplaced(before)
@@ -75,12 +96,23 @@ func TestKubernetesUpgradeOfARelease(t *testing.T) {
 func TestKubernetesScaling(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 5)
+	l.customise()
 	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
 	l.follow("Scale up")
 	l.awaitVoters(5)
 	l.sh(l.recipe("Update")[1] + "kubectl get statefulset/syllecta | grep 5/5")
 	l.follow("Scale down")
 	l.awaitVoters(3)
+	l.checkCustomised()
+
+	pods := l.podIDs("")
+	l.customise("20Gi", "50Gi")
+	l.follow("Grow the volumes")
+	l.sh(`kubectl get pvc --output 'jsonpath={..requests.storage}' | grep -x '50Gi 50Gi 50Gi'
+		kubectl get statefulset/syllecta --output 'jsonpath={..requests.storage}' | grep -x 50Gi`)
+	if now := l.podIDs(""); !slices.Equal(now, pods) {
+		t.Errorf("the pods %v were replaced by %v", pods, now)
+	}
 	jobs.stop()
 	jobs.checkResults()
 }

@@ -1,7 +1,9 @@
 # Three Syllecta nodes on three machines, for Kubernetes 1.30 or later.
 #
 #   syllecta tls init --kubernetes | kubectl create --save-config -f -
-#   syllecta generate kubernetes --image YOUR/IMAGE | kubectl apply -f -
+#   syllecta generate kubernetes --image YOUR/IMAGE > syllecta.yaml
+#   test -e kustomization.yaml || echo 'resources: [syllecta.yaml]' > kustomization.yaml
+#   kubectl apply -k .
 #   kubectl rollout status statefulset/syllecta
 #   echo 'tenants = [{ slug = "shop" }]' | kubectl exec -i syllecta-0 -- syllecta apply -
 #
@@ -10,6 +12,7 @@
 #
 #   syllecta tls init --kubernetes syllecta-{0,1,2}=syllecta-api,syllecta-api.NAMESPACE.svc
 #
+# Keep your changes in kustomization.yaml, because each upgrade writes this file again.
 # To update, scale, replace a lost volume or recover: https://github.com/syllecta/syllecta/blob/main/docs/KUBERNETES.md
 apiVersion: v1
 kind: Service

@@ -29,7 +29,9 @@ func newGenerateKubernetes(t *cli.Terminal, r Release) *cobra.Command {
 		Use:   "kubernetes",
 		Short: "Print Kubernetes manifests for three nodes",
 		Example: `  syllecta tls init --kubernetes | kubectl create --save-config -f -
-  syllecta generate kubernetes --image images.example.net/syllecta:0.9.0 | kubectl apply -f -`,
+  syllecta generate kubernetes --image images.example.net/syllecta:0.9.0 > syllecta.yaml
+  test -e kustomization.yaml || echo 'resources: [syllecta.yaml]' > kustomization.yaml
+  kubectl apply -k .`,
 	}
 	replicas := cmd.Flags().Int("replicas", len(kubernetesPods), "`number` of pods; a new cluster must start with three")
 	survivor := cmd.Flags().String("recover", "", "print only a pod in which to run syllecta recover on the volume of this `pod`")
