@@ -24,7 +24,7 @@ verb=${1:-} site=${2:-} name=${3:-}
 
 make_image() {
   mmdebstrap --quiet --variant=minbase --dpkgopt=force-unsafe-io \
-    --include=systemd,systemd-sysv,dbus,openssh-server,sudo,rsync,iproute2,nftables,procps,curl,ca-certificates bookworm "$1"
+    --include=systemd,systemd-sysv,dbus,openssh-server,sudo,rsync,iproute2,nftables,procps,curl,ca-certificates,git bookworm "$1"
   chroot "$1" useradd --create-home --uid 1000 --shell /bin/bash admin
   echo 'admin ALL=(ALL) NOPASSWD: ALL' >"$1/etc/sudoers.d/admin"
   # The default key exchange would take most of the tests' processor time. Vagrant needs the second one.

@@ -133,6 +133,7 @@ func TestEmergencyClonedMachine(t *testing.T) {
 		ssh node3 sudo tar -C / -cS etc/syllecta var/lib/syllecta | ssh node4 sudo tar -C / -x
 		ssh node3 sudo systemctl start syllecta`)
 	s.sh("node4", "sed -i /_advertise/s/node3/node4/ "+siteSettings+"; systemctl enable --now --no-block syllecta")
+	s.await("node1", "journalctl -u syllecta | grep 'two nodes have the same id.*node3:4100.*node4:4100'")
 	s.emergency("cloned-machine").run()
 }
 

@@ -256,3 +256,21 @@ func TestMachinesFileAfterLosses(t *testing.T) {
 	s.sh(operator, `cmp tls/admin-token lost/admin-token; grep -Fxf tls/kek lost/kek`)
 	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
 }
+
+// TestMachinesAllNodesMove gives all nodes new addresses in one run, as the page for nodes says.
+func TestMachinesAllNodesMove(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	s.saveResults(1)
+	s.onEach(threeMachines, "systemctl stop syllecta")
+	for _, machine := range threeMachines {
+		s.sh(operator, `sed -i '/^id = "`+machine+`"/a address = "`+s.address(machine)+`"\nraft_addr = "0.0.0.0:4101"' cluster.toml`)
+	}
+	s.contains(s.sh(operator, upWithFile), "3 of 3 voters healthy")
+	s.await("node1", "syllecta cluster status | grep "+s.address("node3")+":4101")
+	s.wantResult()
+	for _, machine := range threeMachines {
+		if strings.Contains(s.log(machine), "two nodes have the same id") {
+			t.Errorf("%s takes a node that has moved for a clone", machine)
+		}
+	}
+}

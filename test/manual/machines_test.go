@@ -111,3 +111,25 @@ func loseMajority(s *site) {
 	p.run()
 	s.wantResult()
 }
+
+// TestMachinesServerExample follows the example for three nodes in the help of `syllecta server`.
+func TestMachinesServerExample(t *testing.T) {
+	s := newSite(t, threeMachines...)
+	help := strings.ReplaceAll(s.sh(operator, "syllecta server --help"), "10.0.0.", "192.168.56.1")
+	_, example, _ := strings.Cut(help, "  # Three nodes")
+	blocks := strings.Split("#"+example, "\n\n")
+	if len(blocks) < 3 {
+		t.Fatalf("the help has no example in three parts:\n%s", help)
+	}
+	createSecrets, startNode, createKey := blocks[0], blocks[1], blocks[2]
+
+	s.sh(operator, createSecrets)
+	for _, machine := range threeMachines {
+		own := strings.Replace(startNode, "IP="+s.address("node1"), "IP="+s.address(machine), 1)
+		s.write(machine, operatorHome+"/start", []byte(own))
+		s.sh(operator, "scp -qr /usr/bin/syllecta shared "+machine+":; ssh "+machine+" 'PATH=~:$PATH setsid bash start > log 2>&1 &'")
+	}
+	key := firstOf(s, `ck_\S{30,}`, s.sh(operator, createKey))
+	s.await(operator, `curl -fsS --location-trusted http://node2:4000/v1/record -H "Authorization: Bearer `+key+`" \
+		--json '{"scope": "orders", "key": "order-1", "owner": "test"}' | grep '"token"'`)
+}

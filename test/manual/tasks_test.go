@@ -27,7 +27,7 @@ func openTask(s *site, name string, varying ...string) *manualPage {
 func TestTasksOfACluster(t *testing.T) {
 	s := newSiteWithCluster(t, 3)
 
-	openTask(s, "configure.md").run()
+	configureFromGit(s)
 	p := openTask(s, "monitor.md")
 	replaceIn(p, firstOf(s, `All \d+ checks are fine\.`, p.blocks[0].output), "…") // a busy machine can cause warnings about its disk
 	p.run()
@@ -42,6 +42,26 @@ func TestTasksOfACluster(t *testing.T) {
 	s.await(operator, asAdmin+"unset SYLLECTA_ADMIN_TOKEN_FILE; syllecta cluster status --operator-token-file tls/operator-token")
 
 	rotateKeys(s)
+}
+
+// configureFromGit changes a setting by hand, and lets a pipeline apply two commits. It then reverts the second one.
+func configureFromGit(s *site) {
+	s.t.Helper()
+	p := openTask(s, "configure.md")
+	p.runUntil("Apply from a pipeline, or revert a change")
+	s.sh(operator, `git config --global user.name admin; git config --global user.email admin@example.net
+		git init --quiet; git add cluster.toml; git commit --quiet --message 'Add the cluster'`)
+	const pipeline = "rm -rf job; git clone --quiet . job; cd job; syllecta cluster up; git diff --exit-code"
+	for _, line := range []string{`default_lock_ms = "45s"`, `log_level = "warn"`} {
+		s.sh(operator, `last=$(sed -n 's/^revision = //p' cluster.toml); sed -i "s/^revision = .*/revision = $((last + 1))/" cluster.toml
+			echo '`+line+`' >> cluster.toml; git commit --quiet --message 'Change a setting' cluster.toml`)
+		s.sh(operator, pipeline)
+	}
+	s.onEach(threeMachines, "grep ^log_level "+siteSettings)
+
+	p.run()
+	s.onEach(threeMachines, "grep ^default_lock_ms "+siteSettings+"; ! grep ^log_level "+siteSettings)
+	s.contains(s.sh(operator, pipeline), "Nothing was changed")
 }
 
 func rotateKeys(s *site) {

@@ -79,6 +79,11 @@ func TestMachinesUpChecksFirst(t *testing.T) {
 		curl -s --cacert tls/ca.pem https://192.168.56.1$n:4000/v1/record -H "Authorization: Bearer $(cat tls/api-key)" \
 			--json '{"scope": "cluster-up", "key": "hello"}' | grep 'hello at'
 		done`)
+
+	// The lock gets its input after the password.
+	s.contains(s.sh(operator, `rm screen
+		{ until grep -qs Password screen; do sleep 0.2; done; printf "it's secret\r"; until grep -qE 'export|syllecta:' screen; do sleep 0.2; done; } |
+			script -qefc '`+upWithFile+`' screen`), "3 of 3 voters healthy")
 }
 
 // TestMachinesUpAgain interrupts the first run, and then repeats the command for each of its other jobs.

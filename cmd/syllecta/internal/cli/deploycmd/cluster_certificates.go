@@ -21,9 +21,6 @@ import (
 	"github.com/syllecta/syllecta/internal/secretfile"
 )
 
-// nextCAFile has the certificate and the key of the CA that will replace the present one. It exists only during a rotation.
-const nextCAFile = "ca.key.next"
-
 // keyPair describes one of a node's two certificates, and its key, in the cluster's directory (--dir).
 type keyPair struct {
 	certFile, keyFile string
@@ -163,8 +160,8 @@ func (d *clusterDir) CanSign() error {
 func (d *clusterDir) signer() (*issuer, error) {
 	key, err := cluster.ReadSecretFile(d.Path(caKeyFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, cli.Fail(cli.ExitConflict, fmt.Errorf("only %s can sign certificates, and no node has that file; "+
-			"get it from whoever made the CA, or make a new CA with: syllecta cluster rotate ca", d.Path(caKeyFile)))
+		return nil, noCAKey("only %s can sign certificates, and no node has that file; "+
+			"get it from whoever made the CA, or make a new CA with: syllecta cluster rotate ca", d.Path(caKeyFile))
 	}
 	if err != nil {
 		return nil, err
@@ -176,9 +173,12 @@ func (d *clusterDir) signer() (*issuer, error) {
 			return &issuer{cert: ca, key: private}, nil
 		}
 	}
-	return nil, cli.Fail(cli.ExitConflict,
-		fmt.Errorf("%s is not the key of a CA in %s; after a rotation, get the new key from whoever made it",
-			d.Path(caKeyFile), d.Path(caCertFile)))
+	return nil, noCAKey("%s is not the key of a CA in %s; after a rotation, get the new key from whoever made it",
+		d.Path(caKeyFile), d.Path(caCertFile))
+}
+
+func noCAKey(format string, args ...any) error {
+	return cli.Fail(cli.ExitConflict, rollout.NoCAKeyError{Advice: fmt.Sprintf(format, args...)})
 }
 
 func (d *clusterDir) NextCA(create bool) ([]byte, error) {
@@ -193,16 +193,16 @@ func (d *clusterDir) NextCA(create bool) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return made.cert, d.Put(nextCAFile, slices.Concat(made.cert, made.key))
+	return made.cert, d.Put(rollout.NextCAFile, slices.Concat(made.cert, made.key))
 }
 
 func (d *clusterDir) readNextCA() (cert, key []byte, err error) {
-	text, err := cluster.ReadSecretFile(d.Path(nextCAFile))
+	text, err := cluster.ReadSecretFile(d.Path(rollout.NextCAFile))
 	if err != nil {
 		return nil, nil, err
 	}
 	if _, err := tls.X509KeyPair(text, text); err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", d.Path(nextCAFile), err)
+		return nil, nil, fmt.Errorf("%s: %w", d.Path(rollout.NextCAFile), err)
 	}
 	block, key := pem.Decode(text)
 	return pem.EncodeToMemory(block), key, nil
@@ -216,4 +216,4 @@ func (d *clusterDir) SignWithNextCA() error {
 	return d.Put(caKeyFile, key)
 }
 
-func (d *clusterDir) ForgetNextCA() error { return os.Remove(d.Path(nextCAFile)) }
+func (d *clusterDir) ForgetNextCA() error { return os.Remove(d.Path(rollout.NextCAFile)) }

@@ -22,6 +22,9 @@ func newClusterRotate(t *cli.Terminal) *cobra.Command {
 		Long: `Replace a secret on all machines of cluster.toml, through ssh and without a restart. SECRET is ca, gossip-key, kek or
 admin-token. All members must be running. After an interruption, run the same command again.
 
+Only the admin token is also replaced while a machine is off. The command then ends with an error, because that machine
+still accepts the old token. Run the command again when the machine is back.
+
 The CA takes two commands. After the first, give ca.pem to every client. --finish then gives the nodes certificates of
 the new CA, and drops the old one.
 

@@ -38,7 +38,8 @@ first that does not become healthy.
 
 Without machines, it applies the file cluster.toml beside --dir: it shows the differences, changes the nodes' settings,
 adds new nodes, and renews certificates that end within 90 days. A node that does not become healthy gets its old
-settings back. For a --dir that is not called tls, the file is DIR.cluster.toml.
+settings back. For a --dir that is not called tls, the file is DIR.cluster.toml. The command locks each machine
+against other such runs. If --bootstrap needs certificates that --dir cannot sign, it makes a new CA.
 
 With machines, it changes no setting of a running node, and writes cluster.toml if that is missing. A MACHINE is
 [ID=][USER@]HOST. USER is root or may use sudo. HOST is the name or IP address under which clients and the other nodes

@@ -28,11 +28,24 @@ func newServer(t *cli.Terminal, build server.Build) *cobra.Command {
 			"says how to open the Backoffice.\n\n" +
 			"Every setting has three spellings: a flag, an environment name and, with _ for -, a key of the TOML file\n" +
 			"that --config names. A flag wins over the environment, the environment over the file. The nodes of a cluster\n" +
-			"get the same --bootstrap-expect and --join, each its own addresses.",
+			"get the same secrets, --bootstrap-expect and --join, and each gets its own addresses. For a cluster with TLS,\n" +
+			"use \"cluster up\".",
 		Example: `  syllecta server --data-dir data --secrets-dir secrets --bootstrap
   syllecta server --config /etc/syllecta/syllecta.toml --check
-  syllecta server --data-dir d --raft-addr 10.0.0.1:4100 --gossip-addr 10.0.0.1:4200 --allow-public-plaintext \
-    --http-addr 0.0.0.0:4000 --http-advertise 10.0.0.1:4000 --bootstrap-expect 3 --join 10.0.0.2:4100,10.0.0.3:4100`,
+
+  # Three nodes without TLS, on a private network. Create their secrets once, and copy the directory to each machine:
+  umask 077 && mkdir shared && syllecta kek generate --out shared/kek
+  head -c 24 /dev/urandom | base64 > shared/admin-token
+
+  # On each machine, with its own address:
+  IP=10.0.0.1
+  syllecta server --data-dir node --secrets-dir shared --allow-public-plaintext \
+    --http-addr $IP:4000 --raft-addr $IP:4100 --gossip-addr $IP:4200 \
+    --bootstrap-expect 3 --join 10.0.0.1:4100,10.0.0.2:4100,10.0.0.3:4100
+
+  # In another terminal, create a tenant and its API key:
+  export SYLLECTA_SERVER=http://10.0.0.1:4000 SYLLECTA_ADMIN_TOKEN_FILE=shared/admin-token
+  syllecta ready --wait 2m && syllecta tenant create shop && syllecta key create --tenant shop`,
 	}
 	flags := cmd.Flags()
 	flags.SortFlags = false

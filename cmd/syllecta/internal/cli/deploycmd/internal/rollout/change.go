@@ -54,6 +54,9 @@ func (r *Rollout) changeFor(ctx context.Context, h *Host) (*change, error) {
 		if err := r.addSecrets(ctx, c); err != nil {
 			return nil, err
 		}
+		if err := r.dropRetiredCertificates(ctx, c); err != nil {
+			return nil, err
+		}
 	}
 	if err := r.addCopies(ctx, c); err != nil {
 		return nil, err
@@ -181,9 +184,9 @@ func (r *Rollout) addLocalFile(ctx context.Context, c *change, key, local string
 		return nil
 	}
 
-	// The node uses a file that differs from the local one. That is a conflict, because this run cannot tell which of the
-	// two files is newer.
-	if inUse {
+	// The local file is an edit if the node has the version that this directory last synchronised. Any other version may be
+	// a colleague's.
+	if inUse && !slices.Contains(r.synchronised(), versionOf(local, present)) {
 		c.conflicts = append(c.conflicts, fmt.Sprintf("%s has another %s than %s", h.ID, path, local))
 	}
 	c.addCopy(path, content, "gets "+local)
@@ -223,7 +226,8 @@ func (r *Rollout) addSecrets(ctx context.Context, c *change) error {
 		}
 		// If no machine is a member of a cluster, it is unknown which secret is outdated: the one on the machine, or the one
 		// in the operator's directory.
-		if len(r.members()) == 0 && len(present) > 0 && name != machine.KEK {
+		isReplaceable := name == machine.KEK || r.isRetired(h, parseCertificates(textOf(content)))
+		if len(r.members()) == 0 && len(present) > 0 && !isReplaceable {
 			c.conflicts = append(c.conflicts, fmt.Sprintf("%s has another %s than %s", h.ID, path, r.Dir.Path(name)))
 		}
 		c.addCopy(path, want.text(), "gets "+r.Dir.Path(name))

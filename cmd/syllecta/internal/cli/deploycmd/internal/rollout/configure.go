@@ -61,30 +61,20 @@ func (r *Rollout) configure(ctx context.Context, h *Host, bringUp func() error) 
 }
 
 // configureQuietly updates the settings that [clusterfile.Owned] lists on a running node. That needs no restart, because
-// these settings only say how to find the cluster. If any other setting differs, configureQuietly returns a conflict.
+// these settings only say how to find the cluster.
 func (r *Rollout) configureQuietly(ctx context.Context, h *Host) error {
 	c, err := r.freshChange(ctx, h)
 	if err != nil {
 		return err
 	}
-	if len(withoutOwned(c.keys)) > 0 {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("somebody has changed the settings of %s during this run", h.ID))
-	}
 	return r.applyQuietly(ctx, c)
 }
 
 // freshChange reads a machine's state again, and returns the change that the machine needs. A rollout can take long, and
-// somebody may have changed the machine meanwhile.
+// somebody may have edited the machine by hand meanwhile.
 func (r *Rollout) freshChange(ctx context.Context, h *Host) (*change, error) {
 	if err := h.read(ctx); err != nil {
 		return nil, err
-	}
-	if r.applies && h.copy != nil {
-		overtaken := h.copy.Revision >= r.file.Revision && !h.copy.Agrees(r.file)
-		if overtaken {
-			return nil, cli.Fail(cli.ExitConflict,
-				fmt.Errorf("somebody has applied revision %d to %s during this run", h.copy.Revision, h.ID))
-		}
 	}
 	c, err := r.changeFor(ctx, h)
 	if err != nil {
@@ -148,6 +138,7 @@ func (c *change) undo() (steps []step) {
 // putBack restarts a node with its old settings. It always returns an error. That error wraps cause, and says whether the
 // old settings were restored.
 func (r *Rollout) putBack(ctx context.Context, h *Host, undo []step, cause error) error {
+	h.lockEnded = nil // a broken node gets its settings back even if the connection of its lock has ended
 	h.edited = true
 	err := h.take(ctx, append(undo, stopStep, startStep)...)
 	if err == nil && h.wasServing {

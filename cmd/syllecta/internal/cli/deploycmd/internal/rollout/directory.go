@@ -21,6 +21,8 @@ const (
 	FoundersFile = "founders"
 	// CAKeyFile is the file in the operator's directory that has the CA's private key.
 	CAKeyFile = "ca.key"
+	// NextCAFile has the certificate and the key of the CA that will replace the present one. It exists only during a rotation.
+	NextCAFile = "ca.key.next"
 	// clusterIDFile has the id of the cluster to which the directory belongs. It exists but is empty during a bootstrap.
 	clusterIDFile = "cluster-id"
 )
@@ -46,7 +48,7 @@ type Directory interface {
 	// Prepare records the founders, if there are any, and creates the files that a new directory lacks. clusterName may be
 	// "".
 	Prepare(founders []string, clusterName string) error
-	// CanSign returns an error if the directory cannot sign certificates.
+	// CanSign returns an error if the directory cannot sign certificates. A missing key causes a [NoCAKeyError].
 	CanSign() error
 	// Bundle returns a node's bundle (its certificates, secrets and settings) as a tar archive. It signs the certificates
 	// that the Order needs.
@@ -195,6 +197,11 @@ func (r *Rollout) prepareDirectory(ctx context.Context) error {
 		return err
 	}
 
+	if r.needsNewCA() {
+		if err := r.replaceCA(); err != nil {
+			return fmt.Errorf("making a new CA: %w", err)
+		}
+	}
 	lacksCertificate := func(h *Host) bool { return !r.has(CertificateFiles(h.ID)[machine.NodeCert]) && h.ClusterID == "" }
 	if r.Renew || len(r.lost) > 0 || slices.ContainsFunc(r.Hosts, lacksCertificate) {
 		if err := r.Dir.CanSign(); err != nil {

@@ -126,25 +126,21 @@ func nodeIn(file *clusterfile.File, h *Host) clusterfile.Node {
 // the [[nodes]] tables of the nodes that are to be removed, and sets the file's revision.
 func (r *Rollout) compareFile() (err error) {
 	for _, h := range r.Hosts {
-		if h.copy != nil && (r.newest == nil || h.copy.Revision > r.newest.Revision) {
-			r.newest = h.copy
-		}
+		r.noteCopy(h.copy)
 	}
 	if !r.applies {
 		r.chooseFile()
 		return nil
 	}
-	if r.rotates { // a rotation changes no setting
+	if r.rotates != "" { // a rotation changes no setting
 		return nil
 	}
 
 	if r.isStale() {
-		missed := r.staleness() + ", which has " + strings.Join(r.missedChanges(), ", ")
 		if !r.Overwrite {
-			return cli.Fail(cli.ExitConflict, errors.New(missed+"; get that revision, or delete the file and name the machines to fetch it, "+
-				"or add --overwrite"))
+			return fmt.Errorf("%w; to undo that change, set revision = %d, or add --overwrite", r.refuseStaleFile(), r.newest.Revision+1)
 		}
-		r.Term.Note("this run overwrites a change: " + missed)
+		r.Term.Note("this run overwrites a change: " + r.staleness() + ", which has " + strings.Join(r.missedChanges(), ", "))
 	}
 
 	for _, id := range r.Remove {
@@ -180,37 +176,6 @@ func (r *Rollout) chooseFile() {
 
 func (r *Rollout) isInFile(h *Host) bool {
 	return slices.ContainsFunc(r.file.Nodes, func(n clusterfile.Node) bool { return n.ID == h.ID || n.Address == h.Address })
-}
-
-// isStale reports whether somebody has applied a change that the file lacks.
-func (r *Rollout) isStale() bool {
-	return r.newest != nil && r.newest.Revision > r.file.Revision && !r.newest.Agrees(r.file)
-}
-
-func (r *Rollout) staleness() string {
-	return fmt.Sprintf("%s has revision %d, but somebody has applied revision %d", r.FilePath, r.file.Revision, r.newest.Revision)
-}
-
-// missedChanges describes the nodes and settings in which the newest copy differs from the file.
-func (r *Rollout) missedChanges() []string {
-	changes := map[string]bool{}
-	for _, theirs := range r.newest.Nodes {
-		ours, found := r.file.Node(theirs.ID)
-		if !found {
-			changes["the node "+theirs.ID] = true
-			continue
-		}
-		values := r.newest.SettingsOf(theirs)
-		for _, key := range values.Differing(r.file.SettingsOf(ours)) {
-			changes[key+" = "+values.Shown(key)] = true
-		}
-	}
-	for _, ours := range r.file.Nodes {
-		if _, found := r.newest.Node(ours.ID); !found {
-			changes["no node "+ours.ID] = true
-		}
-	}
-	return sortedKeys(changes)
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

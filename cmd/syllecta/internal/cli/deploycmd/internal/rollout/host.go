@@ -50,6 +50,8 @@ type Host struct {
 	packages packageVersions
 	outdated bool // the software package that the operator supplied has yet to be installed
 
+	lockEnded <-chan struct{} // is closed when the run no longer holds the machine's lock; nil if it has taken none
+
 	loggedIn   bool
 	sshOptions []string
 	sudo       string // the prefix that runs a command as root
@@ -79,7 +81,7 @@ type configuration struct {
 
 // read fetches a machine's configuration again.
 func (h *Host) read(ctx context.Context) error {
-	usual := []string{service.ConfigFile, service.VariablesFile, copyPath, upgradedPath}
+	usual := []string{service.ConfigFile, service.VariablesFile, copyPath, upgradedPath, revokedPath}
 	for name := range machine.SettingFor {
 		usual = append(usual, machine.ConfigDir+name)
 	}

@@ -42,10 +42,14 @@ func (r *Rollout) checkIdentity(h *Host, members []*Host) error {
 	isMember := h.ClusterID != ""
 	lacksCertificates := !h.SetUp || len(h.CAs) == 0
 	keepsBootstrapSetting := !r.applies && !r.Bootstrap // otherwise the run rewrites that setting
+	hasOtherID := h.NodeID != "" && h.NodeID != h.ID
 	switch {
 	case first != h:
 		return fmt.Errorf("%s and %s would both be the node %s", first.Login, h.Login, h.ID)
-	case h.NodeID != "" && h.NodeID != h.ID:
+	case hasOtherID && h.Serving && r.applies:
+		return fmt.Errorf("%s runs the member %s, but %s calls it %s; if a colleague has replaced that node, your file is stale; "+
+			"otherwise name it %[2]s there again", h.Login, h.NodeID, r.FilePath, h.ID)
+	case hasOtherID:
 		return fmt.Errorf("%s has the data of the node %s in %s; the new id %s needs an empty directory",
 			h.Login, h.NodeID, h.DataDir, h.ID)
 	case isMember && h.ClusterID != members[0].ClusterID:
@@ -66,13 +70,15 @@ func (r *Rollout) checkCA(h *Host) error {
 	if len(its) == 0 {
 		its = parseCertificates(h.files[machine.ConfigDir+machine.CA])
 	}
-	known := r.knownCAs()
-	isKnown := func(ca *x509.Certificate) bool { return slices.ContainsFunc(known, ca.Equal) }
-	if len(its) == 0 || slices.ContainsFunc(its, isKnown) {
+	if len(its) == 0 || shareCA(its, r.knownCAs()) || r.isRetired(h, its) {
 		return nil
 	}
 	return fmt.Errorf("%s was set up for a cluster whose CA is not in %s; name that cluster's directory with --dir",
 		h.Login, r.Dir.Path(""))
+}
+
+func shareCA(some, others []*x509.Certificate) bool {
+	return slices.ContainsFunc(some, func(ca *x509.Certificate) bool { return slices.ContainsFunc(others, ca.Equal) })
 }
 
 // knownCAs returns the CAs that a machine of this cluster may have. These are the CAs in the operator's directory. The

@@ -57,6 +57,7 @@ func (r *Rollout) finishRun(ctx context.Context) error {
 			return nil
 		}
 	}
+	r.recordSynchronised(ctx)
 	if err := each(r.Hosts, func(h *Host) error { return r.writeCopy(ctx, h) }); err != nil {
 		return err
 	}

@@ -36,7 +36,8 @@ func (r *Rollout) refill(ctx context.Context) error {
 	fresh := map[string][]byte{} // by the name in the directory
 	for _, name := range sharedSecrets {
 		present := keysIn(name, r.secrets[name])
-		if current := currentKeys(name, present, holders); len(current) > 0 && !current.equal(present) {
+		current := currentKeys(name, present, r.holdersOf(name, holders))
+		if len(current) > 0 && !current.equal(present) {
 			r.secrets[name] = current.text()
 			fresh[name] = current.text()
 		}
@@ -54,7 +55,11 @@ func (r *Rollout) refill(ctx context.Context) error {
 	if r.DryRun {
 		return nil
 	}
-	return r.saveFresh(fresh)
+	if err := r.saveFresh(fresh); err != nil {
+		return err
+	}
+	r.recordSynchronised(ctx)
+	return nil
 }
 
 // secretHolders returns the machines from which the run may copy the cluster's secrets into the operator's directory. These

@@ -40,6 +40,12 @@ func (r *Rollout) review(ctx context.Context) error {
 		return err
 	}
 
+	if r.needsNewCA() {
+		for _, h := range r.Hosts {
+			r.addDifference(h.ID, "gets certificates of a new CA, which every client then needs")
+		}
+	}
+
 	var conflicts []string
 	for _, h := range r.Hosts {
 		c, err := r.changeFor(ctx, h)

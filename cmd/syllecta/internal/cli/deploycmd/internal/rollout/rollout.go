@@ -12,6 +12,8 @@
 // file on a node. The "founders" are the nodes that bootstrap a cluster together. A "bundle" is the set of certificates, secrets
 // and settings of one node.
 //
+// A run of the first kind, and a rotation, hold a lock on each machine. So no other such run changes a machine meanwhile.
+//
 // The settings are read and written by shell scripts, not by the nodes' binary, because that binary may be of an earlier release.
 package rollout
 
@@ -59,7 +61,7 @@ type Rollout struct {
 	// The field `applies` is true if the run takes its machines from cluster.toml. The run then also applies that file,
 	// unless it is rotating a secret.
 	applies   bool
-	rotates   bool              // the run rotates a secret
+	rotates   string            // the file of the secret that the run rotates, or ""
 	file      *clusterfile.File // cluster.toml as it should be after the run; nil if there is none
 	savedFile []byte            // the text at FilePath; nil if there is none
 	keepsFile bool              // the run must not write the file or its copies
@@ -68,18 +70,20 @@ type Rollout struct {
 	foreign  bool           // the members are in a different cluster from the one that Dir was made for
 	secrets  machine.Bundle // the files that all nodes share
 	lost     []*Host        // the machines of the nodes to replace; they are not in Hosts
+	absent   []absence      // the machines that a rotation of the admin token leaves out; they are not in Hosts
 	leaving  []string       // the nodes in Remove that were in the file
 	founders []string       // the ids of the nodes that bootstrap the cluster; nil if the cluster exists
 	view     *types.Cluster // the cluster before the first change; nil if no member has responded
 
 	differences []difference
 	changed     bool // the run has changed a node or the cluster
+	madeCA      bool // the run has replaced the CA
 	recorded    bool // the run has written a copy of the file to a node
 
-	ssh       sharedLogins
-	tunnels   sync.WaitGroup // counts the ssh processes that dial has started
-	transport *http.Transport
-	admin     *client.Client
+	ssh        sharedLogins
+	background sync.WaitGroup // counts the goroutines of tunnels and locks, which end with the run's context
+	transport  *http.Transport
+	admin      *client.Client
 }
 
 // Run brings the cluster up, and says how to use it.
@@ -117,13 +121,13 @@ func (r *Rollout) takeSteps(ctx context.Context, steps ...func(context.Context) 
 	return nil
 }
 
-// close ends all processes of ssh.
+// close ends all processes of ssh, and with them the locks.
 func (r *Rollout) close(cancel context.CancelFunc) {
 	if r.transport != nil {
 		r.transport.CloseIdleConnections()
 	}
 	cancel()
-	r.tunnels.Wait()
+	r.background.Wait()
 	r.ssh.close()
 }
 
@@ -131,7 +135,7 @@ func (r *Rollout) close(cancel context.CancelFunc) {
 // no machine.
 func (r *Rollout) prepare(ctx context.Context) error {
 	if err := r.inspect(ctx); err != nil {
-		return err
+		return r.blameStaleFile(ctx, err)
 	}
 	r.done("checked %s", cli.Count(len(r.Hosts)+len(r.lost), "machine"))
 	if err := r.refill(ctx); err != nil {
@@ -251,6 +255,7 @@ func (r *Rollout) updateSettings(ctx context.Context, h *Host) error {
 	if err != nil {
 		return err
 	}
+	r.recordSynchronised(ctx)
 	return r.writeCopy(ctx, h)
 }
 

@@ -15,7 +15,6 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
-	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
 	"github.com/syllecta/syllecta/internal/ctxtime"
 )
 
@@ -34,7 +33,8 @@ func (r *Rollout) Rotate(ctx context.Context, secret string, finish bool) error 
 		return err
 	}
 	name := Secrets[secret]
-	if err := r.prepareRotation(ctx, name); err != nil {
+	if err := r.prepareRotation(ctx, name, finish); err != nil {
+		err = r.blameStaleFile(ctx, err)
 		return fmt.Errorf("nothing was changed: %w", cmp.Or(context.Cause(ctx), err))
 	}
 
@@ -66,6 +66,9 @@ func (r *Rollout) Rotate(ctx context.Context, secret string, finish bool) error 
 	if err := r.takeSteps(ctx, rotate, r.awaitAll); err != nil {
 		return err
 	}
+	if len(r.absent) > 0 {
+		return r.reportAbsent()
+	}
 	out := struct {
 		Secret string `json:"secret"`
 		File   string `json:"file"`
@@ -74,16 +77,23 @@ func (r *Rollout) Rotate(ctx context.Context, secret string, finish bool) error 
 }
 
 // prepareRotation makes sure that this command can reach every member, because a member that has missed a rotation could not
-// reconnect to the cluster.
-func (r *Rollout) prepareRotation(ctx context.Context, name string) error {
-	r.rotates = true
+// reconnect to the cluster. Only the admin token, which the nodes do not use among themselves, can do without some members.
+func (r *Rollout) prepareRotation(ctx context.Context, name string, finish bool) error {
+	r.rotates = name
 	if err := r.inspect(ctx); err != nil {
 		return err
 	}
 	r.done("checked %s", cli.Count(len(r.Hosts), "machine"))
-	err := each(r.Hosts, func(h *Host) error { return h.checkCanRotate(name) })
-	if err != nil {
+	if err := r.reachEach(r.Hosts, func(h *Host) error { return h.checkHas(name) }); err != nil {
 		return cli.Fail(cli.ExitConflict, err)
+	}
+	if err := each(r.Hosts, func(h *Host) error { return h.checkCanRotate(name) }); err != nil {
+		return cli.Fail(cli.ExitConflict, err)
+	}
+	if name == machine.CA {
+		if err := r.checkOtherRotation(finish); err != nil {
+			return err
+		}
 	}
 
 	if err := r.refill(ctx); err != nil {
@@ -103,13 +113,21 @@ func (r *Rollout) prepareRotation(ctx context.Context, name string) error {
 	return r.Dir.Prepare(nil, r.file.Shared.Get("cluster_name"))
 }
 
-// checkCanRotate returns an error if a secret cannot be rotated on this host. The parameter `name` is the secret's file.
-func (h *Host) checkCanRotate(name string) error {
+// checkHas returns an error unless this host has a secret, and its node can take a new one. The parameter `name` is the
+// secret's file.
+func (h *Host) checkHas(name string) error {
 	switch {
-	case !h.wasServing:
+	case !h.wasServing && name != machine.AdminToken:
 		return fmt.Errorf("%s does not serve; first run: syllecta cluster up", h.ID)
 	case len(h.keys(name)) == 0:
 		return fmt.Errorf("%s has no %s", h.ID, name)
+	}
+	return nil
+}
+
+// checkCanRotate returns an error if this command cannot rotate a secret that the host has.
+func (h *Host) checkCanRotate(name string) error {
+	switch {
 	case name == machine.CA && h.needsIntermediate():
 		return fmt.Errorf("%s has a certificate of an intermediate CA, which this command would not replace; change that CA by hand",
 			h.ID)
@@ -131,6 +149,9 @@ func (h *Host) needsIntermediate() bool {
 }
 
 func (r *Rollout) awaitAll(ctx context.Context) error {
+	if r.rotates == machine.AdminToken { // the cluster may lack its majority, and the nodes then cannot become healthy
+		return each(r.where(func(h *Host) bool { return h.wasServing }), func(h *Host) error { return r.awaitToken(ctx, h) })
+	}
 	return each(r.Hosts, func(h *Host) error { return r.awaitHealthy(ctx, h, 0) })
 }
 
@@ -138,21 +159,11 @@ func (r *Rollout) awaitAll(ctx context.Context) error {
 // file. keysFor gets the keys that are in the file, and returns the keys to write. The text `outcome` describes the step to
 // the operator.
 func (r *Rollout) distribute(ctx context.Context, name, outcome string, keysFor func(present keyList) keyList) error {
+	rewrite := func(h *Host) error { return r.rewriteSecret(ctx, h, name, outcome, keysFor) }
 	for _, h := range r.Hosts {
-		if err := h.read(ctx); err != nil {
+		if err := r.reachEach([]*Host{h}, rewrite); err != nil {
 			return err
 		}
-		keys := keysFor(h.keys(name))
-		if keys.equal(h.keys(name)) {
-			continue
-		}
-		// The reload fails if the node could not start with the new file. In that case, restore the old file.
-		path := pathOf(h.settings, name)
-		if err := h.take(ctx, writeStep(path, keys.text()), reloadStep); err != nil {
-			return errors.Join(err, h.take(ctx, writeStep(path, h.files[path])))
-		}
-		h.own[name] = keys.text()
-		r.done("%s %s", h.ID, outcome)
 	}
 
 	// A node reloads the file at once when it gets the signal, and within a second even without the signal. This command
@@ -161,6 +172,30 @@ func (r *Rollout) distribute(ctx context.Context, name, outcome string, keysFor 
 		return ctx.Err()
 	}
 	return r.connect(ctx)
+}
+
+// rewriteSecret does the work of distribute on one machine.
+func (r *Rollout) rewriteSecret(ctx context.Context, h *Host, name, outcome string, keysFor func(keyList) keyList) error {
+	if err := h.read(ctx); err != nil {
+		return err
+	}
+	keys := keysFor(h.keys(name))
+	if keys.equal(h.keys(name)) {
+		return nil
+	}
+
+	path := pathOf(h.settings, name)
+	steps := []step{writeStep(path, keys.text())}
+	if h.wasServing {
+		steps = append(steps, reloadStep)
+	}
+	// The reload fails if the node could not start with the new file. In that case, restore the old file.
+	if err := h.take(ctx, steps...); err != nil {
+		return errors.Join(err, h.take(ctx, writeStep(path, h.files[path])))
+	}
+	h.own[name] = keys.text()
+	r.done("%s %s", h.ID, outcome)
+	return nil
 }
 
 // switchTo changes the keys of a secret in two steps. First it makes all nodes accept the given keys. Then it makes all
@@ -212,10 +247,6 @@ func (r *Rollout) rotateGossipKey(ctx context.Context) error {
 		return err
 	}
 	return r.dropOld(ctx, machine.GossipKey, key)
-}
-
-func (r *Rollout) rotateAdminToken(ctx context.Context) error {
-	return r.dropOld(ctx, machine.AdminToken, rand.Text())
 }
 
 func (r *Rollout) rotateKEK(ctx context.Context) error {
@@ -285,56 +316,6 @@ func (r *Rollout) finishKEK(ctx context.Context) error {
 	return r.dropOld(ctx, machine.KEK, inUse[0])
 }
 
-// addCA makes the nodes trust the next CA. The present CA continues to sign, because the clients know only that one.
-func (r *Rollout) addCA(ctx context.Context) error {
-	next, err := r.Dir.NextCA(true)
-	if err != nil {
-		return err
-	}
-	all := keysIn(machine.CA, r.secrets[machine.CA]).with(keysIn(machine.CA, next)...)
-	if err := r.distribute(ctx, machine.CA, "trusts the new CA", func(keyList) keyList { return all }); err != nil {
-		return err
-	}
-	return r.Dir.Put(machine.CA, all.text())
-}
-
-// finishCA gives the nodes certificates of the next CA, and then drops the other CAs.
-func (r *Rollout) finishCA(ctx context.Context) error {
-	text, err := r.Dir.NextCA(false)
-	if err != nil {
-		return err
-	}
-	next := keysIn(machine.CA, text)[0]
-	if at := slices.IndexFunc(r.Hosts, func(h *Host) bool { return !h.keys(machine.CA).has(next) }); at >= 0 {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s does not trust the new CA yet; first run: syllecta cluster rotate ca",
-			r.Hosts[at].ID))
-	}
-
-	if err := r.keepOld(CAKeyFile); err != nil {
-		return err
-	}
-	if err := r.Dir.SignWithNextCA(); err != nil {
-		return err
-	}
-	r.Renew = true
-	if err := r.updateSoftwareOfAll(ctx); err != nil {
-		return err
-	}
-
-	for _, h := range r.Hosts {
-		for name := range KeyOf {
-			certs := h.certificates(name)
-			if len(certs) > 0 && h.signedByItsCA(certs[0]) && !service.SignedBy(certs[0], parseCertificates(text)) {
-				return fmt.Errorf("%s has kept a certificate of the old CA that is dated later than the new one; check this machine's clock", h.ID)
-			}
-		}
-	}
-	if err := r.dropOld(ctx, machine.CA, next); err != nil {
-		return err
-	}
-	return r.Dir.ForgetNextCA()
-}
-
 // noteSecrets tells the operator about unfinished rotations, and about secrets that differ between the nodes and the
 // operator's directory.
 func (r *Rollout) noteSecrets() {
@@ -348,6 +329,11 @@ func (r *Rollout) noteSecrets() {
 		switch {
 		case name == machine.CA && hasNextCA:
 			r.Term.Note("a rotation of the CA is not finished; for the next step, run: syllecta cluster rotate ca")
+		case name == machine.CA && nodesDiffer && r.trustsSeveralCAs():
+			r.Term.Note(r.describeOtherRotation())
+		case name == machine.AdminToken && len(r.revokedNodes()) > 0:
+			r.Term.Note("a revoked admin token still works on " + strings.Join(r.revokedNodes(), ", ") +
+				"; run: syllecta cluster rotate admin-token")
 		case nodesDiffer || keepsOldKey:
 			r.Term.Note("the nodes have several versions of " + name +
 				", as after an interrupted rotation; run: syllecta cluster rotate " + secret)

@@ -13,6 +13,28 @@ const preamble = `
 fail() { echo "$*" >&2; exit 1; }
 [ -d /run/systemd/system ] || fail "the machine does not run systemd"`
 
+// holdLock locks the machine until its input ends or falls silent. The first line of the input describes the holder. The script
+// is a format string, whose argument is the longest silence in seconds.
+//
+// It waits a moment for the lock, because the script of a run that has just ended may still hold it. That script deletes the
+// file, so the loop repeats if it has locked a deleted file.
+const holdLock = preamble + `
+umask 077
+lock=/run/syllecta-rollout.lock
+IFS= read -r holder
+while exec 9>>$lock; do
+  if ! flock -w 2 9; then
+    echo "{\"holder\":\"$(head -c 300 $lock | base64 -w0)\"}"
+    exit
+  fi
+  if [ $lock -ef /dev/fd/9 ]; then break; fi
+done
+trap "rm -f $lock" EXIT
+trap "exit 1" HUP PIPE TERM
+printf %%s "$holder" >$lock || true
+echo '{"locked":true}'
+bash --norc -c 'while read -r -t %d; do :; done' 9>&-`
+
 // receivePackage reads a Debian package from the start of its input, and stores it in a temporary directory. The script is a
 // format string, whose argument is the package's size in bytes. It uses /var/lib, because /tmp may forbid running programs.
 // It also deletes packages that an earlier run has left behind after a power failure.

@@ -102,10 +102,18 @@ func (t tail) lastLine(otherwise error) string {
 }
 
 // start runs a script as root, and sends it the input. A shell interprets the script, so callers may insert only numbers
-// into its text. They must send names and secrets as input.
+// into its text. They must send names and secrets as input. The script may take commandTimeout.
 func (h *Host) start(ctx context.Context, script string, input []byte) (*session, error) {
-	s := &session{host: h}
-	ctx, s.cancel = context.WithTimeout(ctx, commandTimeout)
+	if err := h.checkLock(); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
+	return h.open(ctx, cancel, script, input)
+}
+
+// open is like start, but the script may run until ctx ends. The session calls cancel when it has ended.
+func (h *Host) open(ctx context.Context, cancel context.CancelFunc, script string, input []byte) (*session, error) {
+	s := &session{host: h, cancel: cancel}
 	s.cmd = h.command(ctx, h.sudo+"sh -ec "+cli.ShellWord(script))
 	s.cmd.Stderr = &s.errors
 	in, inErr := s.cmd.StdinPipe()

@@ -18,8 +18,11 @@ import (
 // inspect checks all machines without changing them. It goes through them one by one, because ssh and sudo may prompt the
 // operator.
 func (r *Rollout) inspect(ctx context.Context) error {
-	if err := each(slices.Concat(r.Hosts, r.lost), func(h *Host) error { return r.logIn(ctx, h) }); err != nil {
+	if err := r.reachEach(slices.Concat(r.Hosts, r.lost), func(h *Host) error { return r.logIn(ctx, h) }); err != nil {
 		return r.withRemovalHint(err)
+	}
+	if err := r.lockAll(ctx, slices.Concat(r.Hosts, r.lost)); err != nil {
+		return err
 	}
 
 	surveys := map[*Host]*session{}
@@ -32,7 +35,7 @@ func (r *Rollout) inspect(ctx context.Context) error {
 	if r.Package != nil {
 		script = fmt.Sprintf(surveyWithPackage, len(r.Package))
 	}
-	err := each(r.Hosts, func(h *Host) error {
+	err := r.reachEach(r.Hosts, func(h *Host) error {
 		s, err := h.start(ctx, script, r.Package)
 		if err != nil {
 			return err
@@ -47,7 +50,7 @@ func (r *Rollout) inspect(ctx context.Context) error {
 	for _, h := range r.Hosts {
 		r.locate(ctx, h)
 	}
-	if err := each(slices.Concat(r.Hosts, r.lost), func(h *Host) error { return h.read(ctx) }); err != nil {
+	if err := r.reachEach(slices.Concat(r.Hosts, r.lost), func(h *Host) error { return h.read(ctx) }); err != nil {
 		return err
 	}
 	if err := each(r.Hosts, func(h *Host) error { return r.findData(ctx, h) }); err != nil {
@@ -79,7 +82,7 @@ func (r *Rollout) logIn(ctx context.Context, h *Host) error {
 // withRemovalHint adds a hint to a machine's error, which tells the operator how to continue without that machine. If the
 // machines were named on the command line, no hint is needed, because the operator can simply leave the machine out.
 func (r *Rollout) withRemovalHint(err error) error {
-	if !r.applies || len(r.Hosts) == 1 {
+	if !r.applies || len(r.Hosts) <= 1 {
 		return err
 	}
 	return fmt.Errorf("%w; if a node is lost or was removed, run cluster up with --replace or --remove", err)

@@ -65,7 +65,7 @@ func (r *Rollout) dial(ctx context.Context, to route) (net.Conn, error) {
 		_ = cmd.Wait()         // its standard error says more than its exit code
 		return nil, fmt.Errorf("%s cannot connect to %s: %s", to.via.Login, to.address, stderr.lastLine(err))
 	}
-	r.tunnels.Go(func() { _ = cmd.Wait() }) // if ssh fails, the caller notices that the connection has closed
+	r.background.Go(func() { _ = cmd.Wait() }) // if ssh fails, the caller notices that the connection has closed
 	return conn, nil
 }
 

@@ -124,6 +124,9 @@ func (out result) exports() string {
 func (r *Rollout) closingText(dir string) string {
 	text := "Keep " + cli.Printable(dir) + " safe: it has the cluster's secrets. With it, " + cli.Printable(r.FilePath) +
 		" and a backup, you can rebuild the cluster.\n"
+	if r.madeCA {
+		text += "Give the new " + cli.Printable(filepath.Join(dir, machine.CA)) + " to every client.\n"
+	}
 	if r.changed {
 		return text
 	}
