@@ -257,7 +257,8 @@ func TestMachinesFileAfterLosses(t *testing.T) {
 	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
 }
 
-// TestMachinesAllNodesMove gives all nodes new addresses in one run, as the page for nodes says.
+// TestMachinesAllNodesMove gives all nodes new addresses in one run, as the page for nodes says. A killed node then
+// returns at yet another address, while gossip still takes it for alive at the old one.
 func TestMachinesAllNodesMove(t *testing.T) {
 	s := newSiteWithCluster(t, 3)
 	s.saveResults(1)
@@ -268,7 +269,12 @@ func TestMachinesAllNodesMove(t *testing.T) {
 	s.contains(s.sh(operator, upWithFile), "3 of 3 voters healthy")
 	s.await("node1", "syllecta cluster status | grep "+s.address("node3")+":4101")
 	s.wantResult()
+
+	s.sh("node3", "sed -i s/:4200/:4201/ "+siteSettings+"; kill -KILL $(systemctl show -P MainPID syllecta)")
+	s.await("node3", "systemctl show -P NRestarts syllecta | grep -x 1; systemctl is-active syllecta")
+	s.awaitVoters(3)
 	for _, machine := range threeMachines {
+		s.sh(machine, "journalctl --sync")
 		if strings.Contains(s.log(machine), "two nodes have the same id") {
 			t.Errorf("%s takes a node that has moved for a clone", machine)
 		}

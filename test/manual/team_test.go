@@ -151,6 +151,24 @@ func TestMachinesTeamWithAMachineOff(t *testing.T) {
 	stop()
 }
 
+// TestMachinesTeamOnFullDisks revokes the admin token although the first machine cannot store the new one.
+func TestMachinesTeamOnFullDisks(t *testing.T) {
+	s := newSiteWithCluster(t, 3)
+	const rotate = "syllecta cluster rotate admin-token"
+	s.sh(operator, "cp tls/admin-token leaked")
+	s.sh("node1", `cp -a /etc/syllecta settings; mount -t tmpfs -o size=256k,mode=750,gid=syllecta small /etc/syllecta
+		cp -a settings/. /etc/syllecta; ! cp /dev/zero /etc/syllecta/filler`)
+
+	s.refuses(operator, rotate, "node1 still accepts the old admin token", "cannot write")
+	s.wantOnNodes("leaked", "admin-token", "node1")
+	s.wantOnNodes("tls/admin-token", "admin-token", "node2", "node3")
+	s.sh(operator, "! cmp leaked tls/admin-token")
+
+	s.sh("node1", "rm /etc/syllecta/filler")
+	s.sh(operator, rotate)
+	s.wantOnNodes("tls/admin-token", "admin-token", threeMachines...)
+}
+
 // TestMachinesTeamRebuilds lets the colleague rebuild the cluster twice: on machines with the same names, and then on one old machine
 // and two that have other names.
 func TestMachinesTeamRebuilds(t *testing.T) {
@@ -176,7 +194,7 @@ func TestMachinesTeamRebuilds(t *testing.T) {
 	s.wantOnNodes("colleague/tls/ca.pem", "ca.pem", rebuilt...)
 	s.wantOnNodes("colleague/tls/kek", "kek", rebuilt...)
 	s.sh(operator, "grep -Fxf colleague/tls/kek tls/kek")
-	s.sh(operator, asColleague+`test "$(grep -c BEGIN tls/ca.pem)" = 1; ! cmp tls/ca.pem ../tls/ca.pem; cmp tls/old/ca.pem.* ../tls/ca.pem`)
+	s.sh(operator, asColleague+`test "$(grep -c BEGIN tls/ca.pem)" = 1; cmp tls/old/ca.pem.* ../tls/ca.pem; ! cmp tls/ca.pem ../tls/ca.pem`)
 	key := strings.TrimSpace(s.sh(operator, "sed -n 2p colleague/tls/ca.key"))
 	s.onEach(rebuilt, "! grep -rF '"+key+"' /etc/syllecta")
 
