@@ -52,7 +52,8 @@ type Transport struct {
 	// patience returns how long a follower that does not respond still counts as alive. If it returns 0, raft's leader lease
 	// decides that.
 	patience func() time.Duration
-	// moment is well below the election timeout, and above the interval of heartbeats.
+	// moment limits the retries of a vote, and the leader's silence during a replay. It is well below the election timeout, and
+	// above the interval of heartbeats.
 	moment   time.Duration
 	contacts contacts
 	// The map `away` has an entry for each follower whose replication waits in awaitReturn. The key is the follower's id,

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// A run shows that it is alive at each interval of lockRenewal. A machine drops the lock after lockSilence without that sign,
-	// because sshd may take hours to notice that the operator's machine has left the network.
+	// lockRenewal is how often a run renews its locks. A machine releases a lock that was not renewed for lockSilence, because
+	// sshd may take hours to notice that the operator's machine has left the network.
 	lockRenewal = 10 * time.Second
 	lockSilence = time.Minute
 )

@@ -53,8 +53,8 @@ func (r *Rollout) refuseStaleFile() error {
 		"name the machines to fetch it", r.staleness(), strings.Join(r.missedChanges(), ", ")))
 }
 
-// blameStaleFile replaces an error about the machines by its cause, if the file still has a node that a colleague has removed
-// or replaced. The machine of such a node fails the checks, whose advice would then be wrong.
+// blameStaleFile returns the error about a stale file in place of err, if the file still has a node that a colleague has removed
+// or replaced. The machine of such a node fails the run's checks, and the advice in those errors would be wrong.
 func (r *Rollout) blameStaleFile(ctx context.Context, err error) error {
 	if !r.applies || r.Overwrite {
 		return err
