@@ -3,8 +3,8 @@ module github.com/syllecta/syllecta/test/browser
 go 1.26.0
 
 require (
-	github.com/chromedp/cdproto v0.160.1
-	github.com/chromedp/chromedp v0.24.0
+	github.com/chromedp/cdproto v0.162.7
+	github.com/chromedp/chromedp v0.25.0
 	github.com/syllecta/syllecta v0.0.0
 )
 

@@ -5,7 +5,7 @@ go 1.26.8
 require (
 	github.com/syllecta/syllecta v0.0.0
 	github.com/yuin/goldmark v1.8.8
-	go.yaml.in/yaml/v3 v3.0.5
+	go.yaml.in/yaml/v3 v3.0.6
 )
 
 require github.com/go-json-experiment/json v1.27.2 // indirect
