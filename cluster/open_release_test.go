@@ -88,6 +88,9 @@ func wantStoredState(t *testing.T, m *fsm.Machine) {
 		wantStoredListeners(t, m)
 		wantStoredSettingsOfLevel9(t, m)
 	}
+	if m.Directory().HasLevel(fsm.Level10) {
+		wantStoredLevel10(t, m)
+	}
 }
 
 // listenersTenant is in the files from feature level 9 on.

@@ -20,11 +20,12 @@ import (
 )
 
 // lastRelease is the release whose client tests run against today's clients. released_tests.json lists those that must fail.
-const lastRelease = testcluster.Release4d10f16
+const lastRelease = testcluster.Release92dbb9e
 
 // earlierReleases have their lists in testdata.
 var earlierReleases = []testcluster.Release{
 	testcluster.Release50d1910, testcluster.Release9b7e554, testcluster.Release1dc4285, testcluster.Release1e7d4f0,
+	testcluster.Release4d10f16,
 }
 
 var earlier = flag.Bool("earlier", false, "run the client tests of the releases before the last one, instead of the last one's")

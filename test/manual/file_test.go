@@ -150,7 +150,8 @@ func TestMachinesFileOfARelease(t *testing.T) {
 		t.Fatalf("the import has changed a node, or has a password; before:\n%s\nafter:\n%s", before, after)
 	}
 
-	s.contains(s.sh(operator, upWithPackage+"--dry-run"), "raises the feature level from 7 to 10")
+	raises := fmt.Sprint("raises the feature level from 7 to ", fsm.FeatureLevel)
+	s.contains(s.sh(operator, upWithPackage+"--dry-run"), raises)
 	s.refuses(operator, "echo 'max_feature_level = 7' >> cluster.toml; "+upWithPackage+threeLogins, "leave out the machines")
 	s.sh(operator, upWithPackage+" 2>&1 | tee out; ! grep -E 'hunter2|raises' out")
 	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
@@ -160,9 +161,9 @@ func TestMachinesFileOfARelease(t *testing.T) {
 
 	// A colleague who has neither the directory nor the file upgrades.
 	s.sh(operator, "mkdir colleague; cd colleague; syllecta cluster up --package ../syllecta.deb "+threeLogins+"; cmp cluster.toml ../cluster.toml")
-	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithFile), "raises the feature level from 7 to 10")
-	s.await("node1", `syllecta cluster status --json | grep '"featureLevel":10,"role"'`)
-	s.refuses(operator, upWithFile+" --package "+old, "at feature level 10")
+	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithFile), raises)
+	s.await("node1", fmt.Sprintf(`syllecta cluster status --json | grep '"featureLevel":%d,"role"'`, fsm.FeatureLevel))
+	s.refuses(operator, upWithFile+" --package "+old, fmt.Sprint("at feature level ", fsm.FeatureLevel))
 	stop()
 }
 
@@ -172,7 +173,7 @@ func TestMachinesFileOfTheLastRelease(t *testing.T) {
 	old := s.download(lastPackage)
 	const oldUp = "old/usr/bin/syllecta cluster up "
 	s.sh(operator, "dpkg-deb -x "+old+" old; "+oldUp+"--package "+old+" "+threeLogins)
-	s.sh(operator, `printf 'default_ttl_seconds = "7d"\nmax_feature_level = 9\n' >> cluster.toml; `+oldUp)
+	s.sh(operator, `printf 'default_ttl_seconds = "7d"\nmax_feature_level = 10\n' >> cluster.toml; `+oldUp)
 	stop := s.startTraffic()
 	wantVersion := func(version string) {
 		t.Helper()
@@ -187,7 +188,7 @@ func TestMachinesFileOfTheLastRelease(t *testing.T) {
 	wantVersion("0.11.0")
 
 	s.contains(s.sh(operator, upWithFile+" --package "+old), "3 of 3 voters healthy")
-	wantVersion("0.9.0")
+	wantVersion("0.10.0")
 	s.contains(s.sh(operator, oldUp), "Nothing was changed") // the release still understands the file and the directory
 
 	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithPackage), "3 of 3 voters healthy")

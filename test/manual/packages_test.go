@@ -26,7 +26,7 @@ const (
 	// firstUpPackage is that of 0.7.0, the first release with cluster up.
 	firstUpPackage = "syllecta-0.7.0.deb"
 	// lastPackage is that of the last release.
-	lastPackage = "syllecta-0.9.0.deb"
+	lastPackage = "syllecta-0.10.0.deb"
 )
 
 // release is the last one whose unit overrode the settings file, so its package has the hardest upgrade.
@@ -57,7 +57,7 @@ var (
 		nextPackage:     buildNext,
 		releasedPackage: builderOf(release),
 		firstUpPackage:  builderOf(testcluster.Release1dc4285),
-		lastPackage:     builderOf(testcluster.Release4d10f16),
+		lastPackage:     builderOf(testcluster.Release92dbb9e),
 	}
 )
 

@@ -30,7 +30,8 @@ var (
 	v1dc4285 = released(testcluster.Release1dc4285, 7)
 	v1e7d4f0 = released(testcluster.Release1e7d4f0, 8)
 	v4d10f16 = released(testcluster.Release4d10f16, 9)
-	releases = []version{v581cd29, v55f02ef, v50d1910, v9b7e554, v1dc4285, v1e7d4f0, v4d10f16}
+	v92dbb9e = released(testcluster.Release92dbb9e, 10)
+	releases = []version{v581cd29, v55f02ef, v50d1910, v9b7e554, v1dc4285, v1e7d4f0, v4d10f16, v92dbb9e}
 	// upgradable are the releases that upgrade node by node. They also have clients and a description of the API.
 	upgradable = releases[1:]
 

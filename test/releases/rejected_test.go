@@ -11,6 +11,7 @@ import (
 
 // TestOlderNodesApplyRejectedClaims: a new leader counts the claims that an old follower forwards, and all nodes agree.
 func TestOlderNodesApplyRejectedClaims(t *testing.T) {
+	needEarlier(t)
 	t.Parallel()
 	c := startCluster(t, v4d10f16, newKEK(t, v4d10f16))
 	c.cli(t, v4d10f16, "plan", "set", "slow", "--requests-per-second=1")

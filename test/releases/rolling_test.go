@@ -32,6 +32,9 @@ func upgradeAndGoBack(t *testing.T, release version) {
 	if release.level >= 9 {
 		s.addJobsOfLevel9(t)
 	}
+	if release.level >= 10 {
+		s.addJobsOfLevel10(t)
+	}
 	stop := s.load(t)
 	s.lead(t, 2)
 	s.progress(t)
@@ -61,7 +64,7 @@ func upgradeAndGoBack(t *testing.T, release version) {
 	}
 	s.wantLevel(t, release.level)
 
-	t.Log("up for good: a new level begins with the last node")
+	t.Log("up for good: a new level, if there is one, begins with the last node")
 	s.replace(t, 0, current)
 	s.replace(t, 1, current)
 	s.wantLevel(t, release.level)

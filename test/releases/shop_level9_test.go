@@ -25,23 +25,35 @@ func (s *shop) addJobsOfLevel9(t *testing.T) {
 }
 
 // listenOnce adds a temporary destination, fetches its copy of a webhook, and removes the destination.
-// A request whose response was lost is sent again, so a conflict and a missing destination also mean success.
 func (s *shop) listenOnce(destinations, id string) error {
 	name := "listen_" + id
-	// If a node stops while it passes an attempt on, the attempt times out and is repeated.
-	settings := object{"name": name, "callbackUrl": "listener", "timeoutSeconds": 2, "retryDelaysSeconds": []int{1, 1, 1, 1, 1}}
-	got, err := s.call("POST "+destinations, bearer(admin), settings)
-	if err != nil && got["status"] != float64(http.StatusConflict) {
+	if err := s.addTemporary(admin, destinations, name); err != nil {
 		return err
 	}
 	if _, err := s.fromStripe("listeners", object{"id": id, "type": "invoice.paid"}); err != nil {
 		return err
 	}
 	destination := destinations + "/" + name
-	if err := testcluster.Poll(func() error { return s.fetchAttempt(destination, id) }); err != nil {
+	if err := testcluster.Poll(func() error { return s.fetchAttempt(admin, destination, id) }); err != nil {
 		return err
 	}
-	got, err = s.call("DELETE "+destination, bearer(admin), nil)
+	return s.removeTemporary(admin, destination)
+}
+
+// addTemporary takes a conflict for success, because a request whose response was lost is sent again.
+func (s *shop) addTemporary(token, destinations, name string) error {
+	// If a node stops while it passes an attempt on, the attempt times out and is repeated.
+	settings := object{"name": name, "callbackUrl": "listener", "timeoutSeconds": 2, "retryDelaysSeconds": []int{1, 1, 1, 1, 1}}
+	got, err := s.call("POST "+destinations, bearer(token), settings)
+	if got["status"] == float64(http.StatusConflict) {
+		return nil
+	}
+	return err
+}
+
+// removeTemporary takes a missing destination for success, for the same reason.
+func (s *shop) removeTemporary(token, destination string) error {
+	got, err := s.call("DELETE "+destination, bearer(token), nil)
 	if got["status"] == float64(http.StatusNotFound) {
 		return nil
 	}
@@ -49,8 +61,8 @@ func (s *shop) listenOnce(destinations, id string) error {
 }
 
 // fetchAttempt asks for an attempt as a listener does, and fails unless the attempt has the event with this id.
-func (s *shop) fetchAttempt(destination, id string) error {
-	got, err := s.call("POST "+destination+"/listen", bearer(admin), object{})
+func (s *shop) fetchAttempt(token, destination, id string) error {
+	got, err := s.call("POST "+destination+"/listen", bearer(token), object{})
 	if err != nil {
 		return err
 	}
@@ -70,7 +82,7 @@ func (s *shop) fetchAttempt(destination, id string) error {
 		return fmt.Errorf("the listener has got the event %s, want %s", event.ID, id)
 	}
 	response := object{"attemptId": attempt["id"], "status": http.StatusOK}
-	_, err = s.call("POST "+destination+"/listen", bearer(admin), object{"response": response, "last": true})
+	_, err = s.call("POST "+destination+"/listen", bearer(token), object{"response": response, "last": true})
 	return err
 }
 

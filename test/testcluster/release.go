@@ -21,6 +21,7 @@ const (
 	Release1dc4285 Release = "1dc428589e0625126667f22376216ad11c25edf5" // 0.7.0
 	Release1e7d4f0 Release = "1e7d4f0dac2fd59042b426f1f72607cafc743d0c" // 0.8.0
 	Release4d10f16 Release = "4d10f1609233629d74e29804e36bd341905445c4" // 0.9.0
+	Release92dbb9e Release = "92dbb9ec9ac9421c28255d8192fe60a2d8291442" // 0.10.0
 )
 
 // ErrNoHistory means that git does not have the release's commit, because this source tree came as an archive or a shallow

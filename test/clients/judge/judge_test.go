@@ -44,11 +44,12 @@ func TestJudge(t *testing.T) {
 // releaseNamed returns the release with a version or a short commit. The releases before 0.5.0 have neither reconcile nor the proxy.
 func releaseNamed(name string) (testcluster.Release, error) {
 	known := map[string]testcluster.Release{
-		"0.5.0": testcluster.Release50d1910,
-		"0.6.0": testcluster.Release9b7e554,
-		"0.7.0": testcluster.Release1dc4285,
-		"0.8.0": testcluster.Release1e7d4f0,
-		"0.9.0": testcluster.Release4d10f16,
+		"0.5.0":  testcluster.Release50d1910,
+		"0.6.0":  testcluster.Release9b7e554,
+		"0.7.0":  testcluster.Release1dc4285,
+		"0.8.0":  testcluster.Release1e7d4f0,
+		"0.9.0":  testcluster.Release4d10f16,
+		"0.10.0": testcluster.Release92dbb9e,
 	}
 	for version, release := range known {
 		if name == version || name == release.String() {
