@@ -74,7 +74,7 @@ func wantStoredEventsOfLevel10(t *testing.T, m *fsm.Machine) {
 		got = append(got, fmt.Sprintf("%s: %s, test: %v, replays: %d, withheld: %v", e.Destination, e.Status, e.Synthetic, e.Replays, withheld))
 	}
 	want := []string{
-		"default: queued, test: false, replays: 0, withheld: [allowed_range]",
+		": queued, test: false, replays: 0, withheld: [allowed_range]", // it has no name, because the source had one destination then
 		"listen_second: queued, test: false, replays: 1, withheld: []",
 		"tested: queued, test: true, replays: 0, withheld: []",
 		"tested: queued, test: true, replays: 0, withheld: []",
