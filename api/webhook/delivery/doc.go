@@ -13,7 +13,8 @@
 //   - A destination has a loop that decides which of its attempts start.
 //   - A queue is a destination's cursor over its due events. It keeps first attempts in order; see "Order" below.
 //   - A breaker is a destination's circuit breaker, which tracks the destination's failures and pauses.
-//   - An overload follows a timeout. Meanwhile every second attempt takes the newest event instead of the oldest.
+//   - An overload follows a timeout. Meanwhile every second attempt takes the newest event instead of the oldest. It ends once
+//     old events are being delivered again.
 //   - The pool holds the slots (permits for concurrent attempts) and the payload memory of all permanent destinations.
 //     Temporary destinations have a smaller pool of their own.
 //   - A delivery is an event together with its source and tenant. The HTTP request is made from it.
@@ -41,4 +42,7 @@
 // whether the destination works again. docs/webhooks/retries-and-ordering.md explains this model to users. simulation_test.go
 // checks the model's two promises: good events do not wait for events that always fail (poison messages), and an outage does not
 // reorder events. simulation_mixed_test.go checks that no mixture of faults leaves an event in the queue.
+//
+// simulation_situations_test.go plays ordinary troubles, such as a deploy. There and in simulation_test.go, two measures have bounds:
+// how long good events wait, and how many arrive out of order, with or without an order key.
 package delivery

@@ -86,6 +86,9 @@ func TestEndOfAPauseKeepsOlderEventsFirst(t *testing.T) {
 	})
 }
 
+// These are the usual results of queueBacklog.
+const oldestFirst, alternating = "[1 2 3 4 5 6 7 8 9 10]", "[10 1 9 2 8 3 7 4 6 5]"
+
 // queueBacklog queues ten events while deliveries are held, so that the destination finds them all at once. It returns the order of
 // their requests, by their numbers from 1 to 10.
 func (s *scene) queueBacklog(t *testing.T) string {
@@ -112,7 +115,6 @@ func (s *scene) setDisabled(disabled bool) {
 
 func TestOrderOfABacklogAfterAFailure(t *testing.T) {
 	t.Parallel()
-	const oldestFirst, alternating = "[1 2 3 4 5 6 7 8 9 10]", "[10 1 9 2 8 3 7 4 6 5]"
 	for name, c := range map[string]struct {
 		failure int
 		after   time.Duration
@@ -140,4 +142,46 @@ func TestOrderOfABacklogAfterAFailure(t *testing.T) {
 			expect(t, "order", s.queueBacklog(t), c.want)
 		})
 	}
+}
+
+func TestDeliveriesOfOldEventsEndAnOverload(t *testing.T) {
+	t.Parallel()
+	configure := func(s *fsm.Source) {
+		s.MaxPerSecond = 5 // no two requests start at once, so their order is defined
+		s.RetryDelaysMs = []int64{3_600_000}
+	}
+	timeOut := func(s *scene) {
+		s.send(1, "bad", "a")
+		time.Sleep(AttemptTimeout + time.Second)
+	}
+	deliver := func(s *scene, n int) {
+		for range n {
+			s.send(1, "good", "a")
+			s.delivered(time.Second)
+		}
+	}
+
+	play(t, "in the middle of a backlog", hang, configure, func(t *testing.T, s *scene) {
+		timeOut(s)
+		deliver(s, enoughOld-2)
+		expect(t, "order", s.queueBacklog(t), "[10 1 9 2 3 4 5 6 7 8]")
+	})
+	play(t, "a relapse doubles their number", hang, configure, func(t *testing.T, s *scene) {
+		timeOut(s)
+		deliver(s, enoughOld)
+		timeOut(s)
+		deliver(s, enoughOld)
+		expect(t, "order", s.queueBacklog(t), alternating)
+		deliver(s, enoughOld)
+		expect(t, "order after twice as many", s.queueBacklog(t), oldestFirst)
+	})
+	play(t, "a time without timeouts clears the relapses", hang, configure, func(t *testing.T, s *scene) {
+		timeOut(s)
+		deliver(s, enoughOld)
+		timeOut(s)
+		time.Sleep(overloadTimeouts * AttemptTimeout)
+		timeOut(s)
+		deliver(s, enoughOld)
+		expect(t, "order", s.queueBacklog(t), oldestFirst)
+	})
 }

@@ -182,6 +182,34 @@ func (h *handler) overtakers() map[int]int {
 	return count
 }
 
+// worldMeasures sums up the measures of many worlds, because those of a single world depend too much on chance.
+type worldMeasures struct{ ordered, unordered measures }
+
+// worldBounds has the bounds for the worlds with an order key, and for those without.
+type worldBounds struct{ ordered, unordered bounds }
+
+// add measures a world. Without an order key, all its events count as one sequence.
+func (m *worldMeasures) add(h *handler) {
+	var arrivals []arrival
+	for i, sentAt := range h.sentAt {
+		number := i + 1
+		if !h.isPoison(number) && !h.isBehindBad(number) {
+			arrivals = append(arrivals, arrival{subject: h.chatOf(number), sentAt: sentAt, at: h.handledAt[number]})
+		}
+	}
+	if h.Chats > 0 {
+		m.ordered.add(arrivals, h.DownAt+h.DownFor)
+	} else {
+		m.unordered.add(arrivals, h.DownAt+h.DownFor)
+	}
+}
+
+func (m *worldMeasures) check(t *testing.T, most worldBounds) {
+	t.Helper()
+	m.ordered.check(t, t.Name()+" with an order key", most.ordered)
+	m.unordered.check(t, t.Name()+" without an order key", most.unordered)
+}
+
 // checkDelay compares a world with the same world without its poison event.
 func checkDelay(t *testing.T, seed uint64, with *handler) {
 	healthy := with.world
@@ -232,11 +260,13 @@ func checkOrder(t *testing.T, seed uint64, h *handler) (overtaken bool) {
 
 // checkWorlds checks both promises of the model in random worlds. Outages with hanging requests are counted apart, because the
 // first promise forces a successor after each timeout. docs/webhooks/retries-and-ordering.md names that exception.
-func checkWorlds(t *testing.T, from, to uint64) {
+func checkWorlds(t *testing.T, from, to uint64, most worldBounds) {
+	var m worldMeasures
 	outages, reordered := make(map[bool]int), make(map[bool]int)
 	for seed := from; seed < to; seed++ {
 		w := newWorld(seed)
 		h := simulate(t, fmt.Sprint(seed), w)
+		m.add(h)
 		switch hangs := w.DownWith == hang; {
 		case w.Poison != 0:
 			checkDelay(t, seed, h)
@@ -247,6 +277,7 @@ func checkWorlds(t *testing.T, from, to uint64) {
 			}
 		}
 	}
+	m.check(t, most)
 	for hangs, oneIn := range map[bool]int{false: 50, true: 2} {
 		t.Logf("hanging requests %t: an event has overtaken in %d of %d outages", hangs, reordered[hangs], outages[hangs])
 		if reordered[hangs] > 1+outages[hangs]/oneIn {
@@ -282,9 +313,11 @@ func newWorldOfBadEvents(seed uint64) world {
 }
 
 // checkProgress checks how long each good event has waited among many bad ones.
-func checkProgress(t *testing.T, from, to uint64) {
+func checkProgress(t *testing.T, from, to uint64, most worldBounds) {
+	var m worldMeasures
 	for seed := from; seed < to; seed++ {
 		h := simulate(t, fmt.Sprint(seed), newWorldOfBadEvents(seed))
+		m.add(h)
 		limit := time.Second
 		if h.Fails == hang { // each bad event takes a slot until the timeout, and so do its first two retries
 			limit += time.Duration(3*len(h.Bad)/int(h.Slots)+2) * AttemptTimeout
@@ -299,26 +332,39 @@ func checkProgress(t *testing.T, from, to uint64) {
 			t.Errorf("seed %d: a good event has waited %v, want at most %v", seed, longest, limit)
 		}
 	}
+	m.check(t, most)
 }
 
 func TestGoodEventsNeverWaitForBadOnes(t *testing.T) {
 	t.Parallel()
-	checkProgress(t, 0, 12)
+	checkProgress(t, 0, 12, worldBounds{
+		ordered:   bounds{meanWait: 46, longestWait: 450, outOfOrder: 0},
+		unordered: bounds{meanWait: 0.4, longestWait: 16, outOfOrder: 6},
+	})
 }
 
 func TestManyWorldsOfBadEvents(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
-	checkProgress(t, 12, 300)
+	checkProgress(t, 12, 300, worldBounds{
+		ordered:   bounds{meanWait: 38, longestWait: 2500, outOfOrder: 2},
+		unordered: bounds{meanWait: 25, longestWait: 2500, outOfOrder: 230},
+	})
 }
 
 func TestRandomWorlds(t *testing.T) {
 	t.Parallel()
-	checkWorlds(t, 0, 12)
+	checkWorlds(t, 0, 12, worldBounds{
+		ordered:   bounds{meanWait: 9.6, longestWait: 63, outOfOrder: 0},
+		unordered: bounds{meanWait: 0.1, longestWait: 0.1, outOfOrder: 0},
+	})
 }
 
 func TestManyRandomWorlds(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
-	checkWorlds(t, 12, 1_000)
+	checkWorlds(t, 12, 1_000, worldBounds{
+		ordered:   bounds{meanWait: 1000, longestWait: 330000, outOfOrder: 45},
+		unordered: bounds{meanWait: 120, longestWait: 30000, outOfOrder: 450},
+	})
 }
