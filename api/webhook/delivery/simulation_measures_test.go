@@ -62,8 +62,9 @@ func countOutOfOrder(times []time.Duration) int {
 
 // bounds has the largest measures that a simulation may have. The waits are in seconds.
 //
-// Unless a comment says otherwise, they are the worst that release 0.10.0 reached in many runs, plus a margin where the jitter of
-// retries and the choice of probes make runs differ. Lower a bound when a change improves on it. Do not raise one to pay for another.
+// Unless a comment says otherwise, they are the worst that release 0.10.0 reached in repeated runs, plus 5 to 10 percent. The margin is
+// wider where the jitter of retries or the choice of probes makes runs differ more. Lower a bound when a change improves on it. Do not
+// raise one to pay for another.
 type bounds struct {
 	meanWait, longestWait float64
 	outOfOrder            int
