@@ -108,6 +108,19 @@ func Read(r io.Reader, limit int) ([]byte, error) {
 
 // ReadFile reads a file of at most limit bytes, and returns its text as cleaned up by [Lines]. Its errors name the file.
 func ReadFile(path string, limit int) ([]byte, error) {
+	text, err := ReadFileText(path, limit)
+	if err != nil {
+		return nil, err
+	}
+	return Lines(text), nil
+}
+
+// ReadFileText is like [ReadFile], but does not clean up the lines. For both, the file may be a pipe, and reading that pipe
+// again returns the same text.
+func ReadFileText(path string, limit int) ([]byte, error) {
+	if text, found := recallPipe(path); found && len(text) <= limit {
+		return text, nil
+	}
 	f, err := os.Open(path)
 	if err != nil {
 		return nil, err
@@ -117,7 +130,11 @@ func ReadFile(path string, limit int) ([]byte, error) {
 	if _, named := errors.AsType[*os.PathError](err); err != nil && !named {
 		err = fmt.Errorf("%s: %w", path, err)
 	}
-	return Lines(text), err
+	if err != nil {
+		return nil, err
+	}
+	rememberPipe(f, text)
+	return text, nil
 }
 
 // Lines trims each line of a text, and converts all line endings to \n. Empty lines stay, so that lines keep their numbers.

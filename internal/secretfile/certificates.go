@@ -8,10 +8,23 @@ import (
 
 // ReadCertificates reads a PEM file of one or more certificates. It rejects any other content.
 func ReadCertificates(path string) ([]*x509.Certificate, error) {
-	rest, err := ReadPublic(path)
+	text, err := ReadPublic(path)
 	if err != nil {
 		return nil, err
 	}
+	return parseCertificates(path, text)
+}
+
+// ReadCertificatesOnce is like ReadCertificates, but also accepts a pipe.
+func ReadCertificatesOnce(path string) ([]*x509.Certificate, error) {
+	text, err := trimmed(readOnce(path, allowPublic))
+	if err != nil {
+		return nil, err
+	}
+	return parseCertificates(path, text)
+}
+
+func parseCertificates(path string, rest []byte) ([]*x509.Certificate, error) {
 	var certs []*x509.Certificate
 	for {
 		var block *pem.Block
@@ -34,9 +47,9 @@ func ReadCertificates(path string) ([]*x509.Certificate, error) {
 	return certs, nil
 }
 
-// AddCertificates adds the CAs in a file to a pool.
+// AddCertificates adds the CAs in a file or a pipe to a pool.
 func AddCertificates(roots *x509.CertPool, caFile string) error {
-	certs, err := ReadCertificates(caFile)
+	certs, err := ReadCertificatesOnce(caFile)
 	if err != nil {
 		return err
 	}

@@ -1,5 +1,7 @@
 // Package secretfile reads files with keys and certificates. It refuses a secret that other users can read, and it reads a file again
 // after the file has changed, so that an operator can replace a key without a restart.
+//
+// A file that a node reads again must be a regular file. The functions whose names end in Once are for commands, and accept a pipe, too.
 package secretfile
 
 import (
@@ -7,6 +9,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -122,11 +125,24 @@ func stampsOf(paths []string) []fileStamp {
 func Read(path string) ([]byte, error) { return trimmed(ReadText(path)) }
 
 // ReadText is like Read, but does not trim the lines. It is for a secret that may begin or end with spaces.
-func ReadText(path string) ([]byte, error) {
-	return readLimited(path, func(info os.FileInfo) error {
-		owner := int(info.Sys().(*syscall.Stat_t).Uid)
-		return checkSecretMode(path, info.Mode().Perm(), owner, os.Geteuid())
-	})
+func ReadText(path string) ([]byte, error) { return readLimited(path, checkPrivate) }
+
+// ReadTextOnce is like ReadText, but also accepts a pipe.
+func ReadTextOnce(path string) ([]byte, error) { return readOnce(path, checkPrivate) }
+
+// accessRule returns an error if the permissions of a file do not suit its content.
+type accessRule func(path string, info os.FileInfo) error
+
+func allowPublic(string, os.FileInfo) error { return nil }
+
+func checkPrivate(path string, info os.FileInfo) error {
+	// Other users cannot open a pipe that this process has inherited, although some systems report the mode 0660 for it.
+	isInherited := strings.HasPrefix(path, "/dev/fd/") || path == "/dev/stdin"
+	if isInherited && input.IsPipe(info) {
+		return nil
+	}
+	owner := int(info.Sys().(*syscall.Stat_t).Uid)
+	return checkSecretMode(path, info.Mode().Perm(), owner, os.Geteuid())
 }
 
 // checkSecretMode refuses permissions that are too open. The parameter `user` is the uid of this process. The error suggests
@@ -143,9 +159,7 @@ func checkSecretMode(path string, mode os.FileMode, owner, user int) error {
 }
 
 // ReadPublic reads a file of at most 256 KiB. Its permissions do not matter.
-func ReadPublic(path string) ([]byte, error) {
-	return trimmed(readLimited(path, func(os.FileInfo) error { return nil }))
-}
+func ReadPublic(path string) ([]byte, error) { return trimmed(readLimited(path, allowPublic)) }
 
 func trimmed(text []byte, err error) ([]byte, error) {
 	if err != nil {
@@ -154,9 +168,28 @@ func trimmed(text []byte, err error) ([]byte, error) {
 	return input.Lines(text), nil
 }
 
-// readLimited returns the text of a file in UTF-8.
-func readLimited(path string, allowed func(os.FileInfo) error) (content []byte, err error) {
-	f, err := os.Open(path)
+// readOnce returns the text of a regular file or a pipe in UTF-8.
+func readOnce(path string, allowed accessRule) ([]byte, error) {
+	info, err := os.Stat(path)
+	if err != nil || !input.IsPipe(info) {
+		return readLimited(path, allowed)
+	}
+	if err := allowed(path, info); err != nil {
+		return nil, err
+	}
+	content, err := input.ReadFileText(path, MaxBytes)
+	if errors.Is(err, input.ErrTooLong) {
+		return nil, tooLarge(path)
+	}
+	return content, err
+}
+
+func tooLarge(path string) error { return fmt.Errorf("%s is larger than %d bytes", path, MaxBytes) }
+
+// readLimited returns the text of a regular file in UTF-8.
+func readLimited(path string, allowed accessRule) (content []byte, err error) {
+	// Without O_NONBLOCK, opening a named pipe would wait for a writer, and the check below would not be reached.
+	f, err := os.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -168,13 +201,13 @@ func readLimited(path string, allowed func(os.FileInfo) error) (content []byte, 
 	if !info.Mode().IsRegular() {
 		return nil, fmt.Errorf("%s is not a regular file", path)
 	}
-	if err := allowed(info); err != nil {
+	if err := allowed(path, info); err != nil {
 		return nil, err
 	}
 	content, err = input.Read(f, MaxBytes)
 	switch {
 	case errors.Is(err, input.ErrTooLong):
-		return nil, fmt.Errorf("%s is larger than %d bytes", path, MaxBytes)
+		return nil, tooLarge(path)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}

@@ -25,11 +25,20 @@ func ReadAPIKey(path string) (string, error) {
 	return input.Value(key), err
 }
 
-// ReadSecret reads a secret from a file that only its owner can read. The parameter what names the secret in errors.
+// ReadSecret reads a secret from a pipe, or from a file that only its owner can read. The parameter what names the secret in errors.
 func ReadSecret(what, path string) (string, error) {
 	content, err := ReadPrivate(what, path)
 	if err != nil {
 		return "", err
+	}
+	return CheckSecret(what, path, content)
+}
+
+// ReadReloadedSecret is like ReadSecret, but rejects a pipe. It is for a file that a node reads again while it runs.
+func ReadReloadedSecret(what, path string) (string, error) {
+	content, err := secretfile.Read(path)
+	if err != nil {
+		return "", fileError(what, err)
 	}
 	return CheckSecret(what, path, content)
 }
@@ -50,7 +59,7 @@ func CheckSecret(what, path string, content []byte) (string, error) {
 	return secret, nil
 }
 
-// ReadPrivate reads a file that only its owner can read, and trims each line. The parameter what names the content in
+// ReadPrivate reads a pipe or a file that only its owner can read, and trims each line. The parameter what names the content in
 // errors.
 func ReadPrivate(what, path string) ([]byte, error) {
 	content, err := ReadPrivateText(what, path)
@@ -62,14 +71,17 @@ func ReadPrivate(what, path string) ([]byte, error) {
 
 // ReadPrivateText is ReadPrivate without the trimming of lines.
 func ReadPrivateText(what, path string) ([]byte, error) {
-	content, err := secretfile.ReadText(path)
-	system := new(fs.PathError)
-	switch {
-	case err == nil:
-		return content, nil
-	case errors.As(err, &system):
-		return nil, fmt.Errorf("%s file: %w", what, err)
-	default:
-		return nil, UsageErrorf("%s file: %w", what, err)
+	content, err := secretfile.ReadTextOnce(path)
+	if err != nil {
+		return nil, fileError(what, err)
 	}
+	return content, nil
+}
+
+// fileError names the file's purpose in an error. A file that is readable but unsuitable counts as wrong usage.
+func fileError(what string, err error) error {
+	if _, ofSystem := errors.AsType[*fs.PathError](err); ofSystem {
+		return fmt.Errorf("%s file: %w", what, err)
+	}
+	return UsageErrorf("%s file: %w", what, err)
 }

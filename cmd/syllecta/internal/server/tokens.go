@@ -15,13 +15,13 @@ import (
 // ReadTokens reads the admin token and the operator token from their files into s.API.
 func ReadTokens(s *settings.Node, log *slog.Logger) (err error) {
 	if s.AdminTokenFile != "" {
-		if s.API.AdminToken, err = cli.ReadAdminToken(s.AdminTokenFile); err != nil {
+		if s.API.AdminToken, err = cli.ReadReloadedSecret("admin token", s.AdminTokenFile); err != nil {
 			return err
 		}
 		warnOfQuotes(s.API.AdminToken, s.AdminTokenFile, log)
 	}
 	if s.OperatorTokenFile != "" {
-		if s.API.OperatorToken, err = cli.ReadSecret("operator token", s.OperatorTokenFile); err != nil {
+		if s.API.OperatorToken, err = cli.ReadReloadedSecret("operator token", s.OperatorTokenFile); err != nil {
 			return err
 		}
 	}
@@ -135,7 +135,7 @@ func (f *tokenFile) readOr(old string) (string, error) {
 	if f.path == "" {
 		return old, nil
 	}
-	token, err := cli.ReadSecret(f.what, f.path)
+	token, err := cli.ReadReloadedSecret(f.what, f.path)
 	if err != nil {
 		return old, err
 	}

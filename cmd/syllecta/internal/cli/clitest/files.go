@@ -2,6 +2,7 @@ package clitest
 
 import (
 	"crypto/x509"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -57,4 +58,19 @@ func WriteFile(t *testing.T, content string, mode os.FileMode) string {
 		t.Fatal(err)
 	}
 	return path
+}
+
+// Pipe returns the path of a pipe that delivers content, like the path that a shell passes for <(command).
+func Pipe(t *testing.T, content string) string {
+	t.Helper()
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { r.Close() }) // also ends a write that nobody reads
+	go func() {
+		defer w.Close()
+		w.WriteString(content)
+	}()
+	return fmt.Sprint("/dev/fd/", r.Fd())
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/rollout"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 	"github.com/syllecta/syllecta/internal/durable"
+	"github.com/syllecta/syllecta/internal/secretfile"
 )
 
 func newTLS(t *cli.Terminal) *cobra.Command {
@@ -107,7 +108,7 @@ func newTLSShow(t *cli.Terminal) *cobra.Command {
 	}
 	t.AddJSON(cmd.Flags())
 	cmd.RunE = cli.Verb(func(_ *cobra.Command, args []string) error {
-		certs, err := cluster.ReadCertificates(args[0])
+		certs, err := secretfile.ReadCertificatesOnce(args[0])
 		if err != nil {
 			return err
 		}
