@@ -32,11 +32,22 @@ func TestMachinesTeam(t *testing.T) {
 	s.sh(operator, asColleague+pull+upWithFile)
 	stop := s.startTraffic()
 
+	renewFromAFreshCheckout(s)
 	editAFile(s)
 	runTwiceAtOnce(s)
 	finishAColleaguesRotation(s)
 	missAReplacement(s)
 	stop()
+}
+
+// renewFromAFreshCheckout renews the certificates with nothing but cluster.toml and ca.key.
+func renewFromAFreshCheckout(s *site) {
+	s.t.Helper()
+	const inCheckout = "cd ~/fresh\n"
+	s.sh(operator, "mkdir -p fresh/tls; cp cluster.toml fresh; cp -p tls/ca.key fresh/tls")
+	s.contains(s.sh(operator, inCheckout+upWithFile+" --renew"), "3 of 3 voters healthy")
+	s.sh(operator, `if cmp tls/node2-http.pem fresh/tls/node2-http.pem; then exit 1; fi
+		openssl s_client -connect node2:4000 < /dev/null 2> /dev/null | openssl x509 | cmp - fresh/tls/node2-http.pem`)
 }
 
 func editAFile(s *site) {

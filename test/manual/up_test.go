@@ -74,7 +74,7 @@ func TestMachinesUpChecksFirst(t *testing.T) {
 	s.contains(s.sh(operator, `printf 'Host second\nHostName 192.168.56.12\n' >> .ssh/config
 		{ until grep -qs Password screen; do sleep 0.2; done; printf "it's secret\r"; until grep -qE 'export|syllecta:' screen; do sleep 0.2; done; } |
 			script -qefc '`+upWithPackage+`--followers forward 192.168.56.11 second n3=anna@192.168.56.13' screen
-		! grep "s secret" screen | grep -v cluster`), "3 of 3 voters healthy", "https://192.168.56.12:4000")
+		! grep "s secret" screen | grep -v cluster`), "3 of 3 voters healthy", "https://192.168.56.12:4000", "/backoffice/in/")
 	s.sh(operator, `for n in 1 2 3; do
 		curl -s --cacert tls/ca.pem https://192.168.56.1$n:4000/v1/record -H "Authorization: Bearer $(cat tls/api-key)" \
 			--json '{"scope": "cluster-up", "key": "hello"}' | grep 'hello at'
@@ -83,7 +83,7 @@ func TestMachinesUpChecksFirst(t *testing.T) {
 	// The lock gets its input after the password.
 	s.contains(s.sh(operator, `rm screen
 		{ until grep -qs Password screen; do sleep 0.2; done; printf "it's secret\r"; until grep -qE 'export|syllecta:' screen; do sleep 0.2; done; } |
-			script -qefc '`+upWithFile+`' screen`), "3 of 3 voters healthy")
+			script -qefc '`+upWithFile+`' screen`), "3 of 3 voters healthy", "syllecta backoffice")
 }
 
 // TestMachinesUpAgain interrupts the first run, and then repeats the command for each of its other jobs.
@@ -92,7 +92,11 @@ func TestMachinesUpAgain(t *testing.T) {
 	s.sh(operator, `mkdir tls; echo 'data_dir = "/srv/encrypted"' > tls/syllecta.toml
 		set -m; `+upWithPackage+threeLogins+` > first 2>&1 &
 		until grep -E 'node1 has started|syllecta:' first; do sleep 0.1; done; kill -KILL -- -$!`)
-	s.contains(s.sh(operator, upWithPackage+threeLogins), "3 of 3 voters healthy", "without running again", "/backoffice/in/")
+	installed := s.sh(operator, upWithPackage+threeLogins)
+	s.contains(installed, "3 of 3 voters healthy", "without running again", "syllecta backoffice")
+	if strings.Contains(installed, "/backoffice/in/") {
+		t.Error("a run without a terminal has printed a sign-in link")
+	}
 	s.onEach(threeMachines, "test -s /srv/encrypted/node-id; echo 'log_level = \"warn\"' >> "+siteSettings)
 	s.contains(s.sh(operator, `for n in 1 2 3; do
 		curl -s --cacert tls/ca.pem https://node$n:4000/v1/record -H "Authorization: Bearer $(cat tls/api-key)" \

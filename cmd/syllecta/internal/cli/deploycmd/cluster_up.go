@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -56,7 +57,11 @@ The file cluster.toml is next to the --dir directory. If that directory is not n
 is named after it. For example, the directory "staging" uses staging.cluster.toml.
 
 With or without arguments, the command restores --dir from the members if it is missing or out of
-date. It never removes a member unless you specify --remove or --replace.`,
+date. It never removes a member unless you specify --remove or --replace.
+
+The run that creates the cluster prints an admin sign-in link for the Backoffice, but only on a
+terminal. With --json, every run that changes something includes such a link in the field
+"backoffice", so keep that output out of logs.`,
 		Example: `  syllecta cluster up --package syllecta.deb admin@node1 admin@node2 admin@node3
   syllecta cluster up --dry-run
   syllecta cluster up --replace node3`,
@@ -107,15 +112,31 @@ func refuseFlagsOfTheOtherForm(cmd *cobra.Command, namesMachines bool) error {
 	return nil
 }
 
+// readPackage reads a Debian package from a regular file or a pipe.
 func readPackage(path string) ([]byte, error) {
-	if info, err := os.Stat(path); err == nil && (!info.Mode().IsRegular() || info.Size() > maxPackageBytes) {
-		return nil, fmt.Errorf("%s is not a file of at most %d MiB", path, maxPackageBytes>>20)
+	unsuitable := fmt.Errorf("%s is not a file of at most %d MiB", path, maxPackageBytes>>20)
+	if info, err := os.Stat(path); err == nil {
+		isFileOrPipe := info.Mode().IsRegular() || input.IsPipe(info)
+		if !isFileOrPipe || info.Size() > maxPackageBytes {
+			return nil, unsuitable
+		}
 	}
-	content, err := os.ReadFile(path)
-	if err == nil && !bytes.HasPrefix(content, []byte("!<arch>\ndebian-binary")) {
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+
+	content, err := io.ReadAll(io.LimitReader(file, maxPackageBytes+1))
+	switch {
+	case err != nil:
+		return nil, err
+	case len(content) > maxPackageBytes:
+		return nil, unsuitable
+	case !bytes.HasPrefix(content, []byte("!<arch>\ndebian-binary")):
 		return nil, fmt.Errorf("%s is not a Debian package", path)
 	}
-	return content, err
+	return content, nil
 }
 
 func newClusterBundle(t *cli.Terminal) *cobra.Command {
@@ -204,8 +225,6 @@ func (f *bundleFlags) parse(cmd *cobra.Command, args []string) (hosts []*rollout
 		return nil, cli.UsageErrorf("the list of machines is empty")
 	case len(machines) > maxTLSNodes:
 		return nil, cli.UsageErrorf("%d machines are more than %d", len(machines), maxTLSNodes)
-	case f.renew && len(f.dir.CAs()) == 0:
-		return nil, cli.UsageErrorf("--renew: %s has no CA; name the cluster's directory with --dir", f.dir.dir)
 	}
 
 	for _, text := range machines {
@@ -243,6 +262,9 @@ type writtenBundle struct {
 
 func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error {
 	d := &f.dir
+	if f.renew && len(d.CAs()) == 0 {
+		return cli.UsageErrorf("--renew: %s has no CA; name the cluster's directory with --dir", d.dir)
+	}
 	for _, h := range hosts {
 		h.ID = cmp.Or(h.ID, rollout.DefaultID(h.Address))
 		h.At = machine.AddressesOf(h.Address)

@@ -198,3 +198,24 @@ func TestExpiredCACannotSign(t *testing.T) {
 		t.Errorf("CanSign() = %v, want a NoCAKeyError about the expiry", d.CanSign())
 	}
 }
+
+// A fresh checkout has no ca.pem. The survey fetches that file from the members, so the command must get as far as ssh.
+func TestRenewInAFreshCheckoutSurveysTheMachines(t *testing.T) {
+	checkout := t.TempDir()
+	dir := filepath.Join(checkout, "tls")
+	err := errors.Join(
+		os.Mkdir(dir, 0o700),
+		os.WriteFile(filepath.Join(dir, "ca.key"), []byte("from the secret store"), 0o600),
+		os.WriteFile(filepath.Join(checkout, "cluster.toml"), []byte("[[nodes]]\nid = 'a'\nssh = 'a.invalid'\n"), 0o600),
+		os.WriteFile(filepath.Join(checkout, "ssh"), []byte("#!/bin/sh\nexit 255\n"), 0o700))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PATH", checkout)
+
+	_, errText, _ := program.Run(t, nil, "up", "--dir", dir, "--renew")
+
+	if want := "a.invalid: ssh has failed"; !strings.Contains(errText, want) {
+		t.Errorf("got %q, want %q", errText, want)
+	}
+}

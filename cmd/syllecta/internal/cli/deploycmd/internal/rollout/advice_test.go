@@ -178,7 +178,7 @@ func TestAdviceLeadsToAHealthyCluster(t *testing.T) {
 	t.Parallel()
 	o := operator{}
 	forEachState(t, newModel(t), troubles, func(t *testing.T, m *model) {
-		for _, first := range []command{upCommand, rotateCACommand} {
+		for _, first := range []command{upCommand, {renew: true}, rotateCACommand} {
 			if _, err := o.follow(m, first, nil); err != nil {
 				t.Error(err)
 			}
@@ -270,5 +270,17 @@ func TestWrongClockCausesNoSuddenRotation(t *testing.T) {
 
 	if !strings.Contains(fmt.Sprint(err), "correct the wrong clock") {
 		t.Errorf("error = %v, want one about the clock", err)
+	}
+}
+
+// Without a CA anywhere, --renew would create a cluster, although the operator has probably named the wrong machines.
+func TestRenewCreatesNoCluster(t *testing.T) {
+	t.Parallel()
+	s := survey{Request: Request{Renew: true, Hosts: []*Host{{ID: "a", Login: "a", Address: "a"}}}, dir: directoryState{root: "tls"}}
+
+	_, err := planUp(s)
+
+	if want := "tls has no CA"; !strings.Contains(fmt.Sprint(err), want) {
+		t.Errorf("error = %v, want %q", err, want)
 	}
 }

@@ -70,6 +70,9 @@ func planUp(s survey) (*plan, error) {
 	if err != nil {
 		return p, err
 	}
+	if err := p.checkRenewable(); err != nil {
+		return p, err
+	}
 	if err := p.chooseFounders(); err != nil {
 		return p, err
 	}

@@ -78,6 +78,16 @@ func (s *survey) withWayOut(err error) error {
 	return advise("%w; to continue without it, create a new CA, which every client will need, with: %s", err, rotateCACommand)
 }
 
+// checkRenewable rejects --renew if neither the directory nor the machines have a CA, because the run would create a cluster
+// instead. It looks at the secrets, which include the members' CA even in a dry run from a fresh checkout.
+func (p *plan) checkRenewable() error {
+	if p.Renew && len(p.secrets[machine.CA]) == 0 {
+		return cli.UsageErrorf("--renew: %s has no CA, and neither have the machines; name the cluster's machines, or its directory with --dir",
+			p.dir.path(""))
+	}
+	return nil
+}
+
 // checkCertificates rejects a run in which a member could not become healthy with the certificates that it can get.
 func (p *plan) checkCertificates() error {
 	if missed := p.where(p.missedRotation); len(missed) > 0 && !p.usesOperatorsCA() {

@@ -36,6 +36,7 @@ type result struct {
 
 // welcome gives a new cluster its first tenant, and prints the operator's next steps.
 func (r greeter) welcome(ctx context.Context) error {
+	installs := r.plan.dir.bootstrapping() // saving the cluster's id, below, ends the bootstrap
 	view, err := r.awaitHealthyView(ctx)
 	if err != nil {
 		return err
@@ -60,7 +61,7 @@ func (r greeter) welcome(ctx context.Context) error {
 
 	r.plan.dir = r.dir.read(r.plan.Hosts)
 	r.warn(ctx, view)
-	return r.printResult(ctx)
+	return r.printResult(ctx, installs)
 }
 
 // awaitHealthyView returns a view of the cluster in which all hosts are healthy. It waits, because the nodes learn of each other's
@@ -81,8 +82,8 @@ func (r greeter) awaitHealthyView(ctx context.Context) (*types.Cluster, error) {
 	return view, err
 }
 
-// printResult prints how to reach the cluster.
-func (r greeter) printResult(ctx context.Context) error {
+// printResult prints how to reach the cluster. The parameter `installs` says that this run has created it.
+func (r greeter) printResult(ctx context.Context, installs bool) error {
 	dir, err := filepath.Abs(r.dir.Path(""))
 	if err != nil {
 		return err
@@ -98,19 +99,31 @@ func (r greeter) printResult(ctx context.Context) error {
 	if r.dir.has(apiKeyFile) {
 		out.APIKeyFile = filepath.Join(dir, apiKeyFile)
 	}
-	text := out.exports() + "\n" + r.closingText(dir)
-
-	// Creating a sign-in link writes to the cluster, so a run that has changed nothing creates no link.
-	if r.changed {
+	if r.showsLink(installs) {
 		link, err := r.net.admin.CreateSignInLink(ctx, types.NewSignInLink{Name: "cluster up", LinkSeconds: linkSeconds})
 		if err != nil {
 			r.out.Note("there is no link to the Backoffice: " + err.Error())
 		} else {
 			out.Backoffice = link.URL
-			text = "Open " + cli.Printable(link.URL) + "\n\n" + text
 		}
 	}
+
+	text := out.exports() + "\n" + r.closingText(dir)
+	if out.Backoffice != "" {
+		text = "Open " + cli.Printable(out.Backoffice) + "\n\n" + text
+	} else {
+		text += "With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
+	}
 	return r.out.Print(out, func() error { return r.out.PrintText("\n" + text) })
+}
+
+// showsLink reports whether the output gets a sign-in link. The link grants admin access, and text that goes elsewhere than to
+// a terminal usually ends up in a log. Scripts that ask for JSON rely on the field.
+func (r greeter) showsLink(installs bool) bool {
+	if r.out.JSON {
+		return r.changed // creating a link writes to the cluster
+	}
+	return installs && cli.IsTerminal(r.out.Out)
 }
 
 // exports returns the shell commands that set the variables with which the CLI reaches the cluster.
@@ -142,7 +155,7 @@ func (r greeter) closingText(dir string) string {
 	if r.recorded {
 		text += " but the nodes' copy of the file"
 	}
-	return text + ". With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
+	return text + ".\n"
 }
 
 // warn shows the problems that remain for the operator to solve.
