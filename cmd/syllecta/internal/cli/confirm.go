@@ -19,12 +19,15 @@ type Question struct {
 	Unchanged string
 }
 
+// goOn ends the prompt of Confirm.
+const goOn = " Go on? [y/N] "
+
 // Confirm asks whether to go on, and returns an error unless the user agrees.
 func (t *Terminal) Confirm(ctx context.Context, q Question) error {
 	if !IsTerminal(t.In) {
 		return UsageErrorf("%s, and nobody is here to confirm it; add --yes", q.Stakes)
 	}
-	typed, err := t.Ask(ctx, t.In, q.Prompt+" Go on? [y/N] ")
+	typed, err := t.Ask(ctx, t.In, q.Prompt+goOn)
 	if err != nil {
 		return fmt.Errorf("%s: %w", q.Unchanged, err)
 	}

@@ -21,7 +21,8 @@ var errNoCredentials = errors.New("no admin token and no API key: name a file wi
 	"SYLLECTA_ADMIN_TOKEN_FILE or --api-key-file, or give a key in SYLLECTA_API_KEY")
 
 // OneTenantUsage describes --tenant for verbs that are about one tenant.
-const OneTenantUsage = "`slug` of the tenant; required with the admin token, unless SYLLECTA_API_KEY is set"
+const OneTenantUsage = "`slug` of the tenant; required with the admin token, unless SYLLECTA_API_KEY is set (on a terminal, " +
+	"a command that changes something then asks first if the cluster has several tenants)"
 
 // NewTenantFlags returns flags that are not yet part of a command. AddTo adds them to one.
 func NewTenantFlags(t *Terminal) *TenantFlags { return &TenantFlags{AdminFlags: AdminFlags{Term: t}} }
@@ -97,19 +98,32 @@ func (f *TenantFlags) keyOr(asAdmin func() (*client.Client, error)) (*client.Cli
 }
 
 // ForTenant returns the RunE of a verb that is about one tenant. It calls do with a client for that tenant.
-func (f *TenantFlags) ForTenant(do Request) RunE { return WithClient(f.Client, do) }
+//
+// If Client has fallen back to the API key, the verb first names the tenant, and may ask whether that is the right one. It is
+// assumed to change something unless it is marked with [ReadOnly], so that a new verb is safe by default.
+func (f *TenantFlags) ForTenant(do Request) RunE {
+	return Verb(func(cmd *cobra.Command, args []string) error {
+		c, err := f.Client()
+		if err != nil {
+			return err
+		}
+		if f.keyForTenant {
+			if err := f.confirmTenant(cmd, c); err != nil {
+				return err
+			}
+		}
+		return do(cmd.Context(), c, args)
+	})
+}
 
 // Client returns a client for the tenant of the API key, or for the one that --tenant names.
 //
 // The admin token is useless here without --tenant. So if no flag selects a credential or a tenant, Client uses the API key
 // in the environment, even if the environment also has an admin token, as it does after the exports of `syllecta dev`.
-// It says so on standard error, because an operator who has only forgotten --tenant may be about to delete something.
+// Verbs use ForTenant, which tells the operator about that fallback.
 func (f *TenantFlags) Client() (*client.Client, error) {
 	selectedByFlag := cmp.Or(f.tenant, f.tokenFile, f.apiKeyFile) != ""
 	f.keyForTenant = !selectedByFlag && f.hasAdminVariable() && f.Term.Variable("SYLLECTA_API_KEY") != ""
-	if f.keyForTenant {
-		f.Term.Note("using the tenant of SYLLECTA_API_KEY; add --tenant to use the admin token")
-	}
 	return f.keyOr(f.adminForTenant)
 }
 

@@ -37,6 +37,8 @@
 //		}
 //	}
 //
+// A verb about one tenant uses [TenantFlags.ForTenant]. If it changes nothing, mark it with [ReadOnly].
+//
 // A verb that needs no client wraps its function in [Verb]. Untrusted text, such as a name in a response, must pass through
 // [Printable]; [Row], [Shorten] and [Terminal.Say] do that themselves. If a verb has much logic, put that logic in a package that
 // returns errors and knows no flags, such as internal/once. The package clitest runs a verb against canned responses.

@@ -55,8 +55,8 @@ tenant, and needs the events:read permission to view events and webhooks:write t
 	f := cli.NewTenantFlags(t)
 	f.HintAtList("events", "events list")
 	f.AddTo(cmd, cli.OneTenantUsage)
-	cmd.AddCommand(newEventsList(f), newEventsSearch(f), newEventsShow(f), newEventsReplay(f), newEventsIgnore(f), newEventsForget(f),
-		newEventsErase(f), newEventsTail(f))
+	cmd.AddCommand(cli.ReadOnly(newEventsList(f), newEventsSearch(f), newEventsShow(f), newEventsTail(f))...)
+	cmd.AddCommand(newEventsReplay(f), newEventsIgnore(f), newEventsForget(f), newEventsErase(f))
 	return cmd
 }
 

@@ -39,7 +39,7 @@ func newListen(t *cli.Terminal) *cobra.Command {
 		Long: `Forward a source's events to a URL that the cluster cannot reach, such as a service on your laptop
 or behind a firewall. The command fetches each delivery attempt from the cluster, sends it to the
 --to URL, and reports the response back. It makes only outgoing connections, and runs until you
-press Ctrl-C.
+press Ctrl-C. If the cluster is electing a leader, the command waits, even when it starts.
 
 The callback_allow_listeners setting must be enabled on the cluster. An API key needs the
 webhooks:listen permission, or webhooks:write if you use --destination.
@@ -64,6 +64,7 @@ none is connected, attempts fail as if the connection had been refused.`,
 	f := cli.NewTenantFlags(t)
 	f.HintAtList("sources", "source list")
 	f.AddTo(cmd, cli.OneTenantUsage)
+	cli.Unattended(cmd)
 	cmd.ValidArgsFunction = cli.CompleteFirst(completeSources(f))
 	cmd.Flags().StringVar(&to, "to", "", "`url` of the service to forward events to (required)")
 	cmd.Flags().StringVar(&destination, "destination", "",
@@ -91,16 +92,26 @@ none is connected, attempts fail as if the connection had been refused.`,
 		if t.Env("GOGC") == "" {
 			debug.SetGCPercent(listenerGOGC)
 		}
-		return asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
+		return f.ForTenant(func(ctx context.Context, c *client.Client, _ []string) error {
 			ctx, stop := untilHangup(ctx)
 			defer stop()
-			l := &listener{term: t, api: c, sourceID: id, destination: destination, service: service}
+			l := &listener{term: t, api: c, destination: destination, service: service}
 			l.sourceArguments = sourceArguments(f, args[0])
+			l.probe = func(ctx context.Context) nodeState { return probeNodes(ctx, f) }
+			l.patience = lostLeaderPatience
+			err := l.duringStart(ctx, func() (err error) {
+				l.sourceID, err = sourceID(ctx, c, args[0])
+				return err
+			})
+			if err != nil {
+				return f.WithHint(err)
+			}
+
 			if isLasting {
 				f.HintAtList("destinations", "source destination list "+args[0])
 				return f.WithHint(serveLasting(ctx, l))
 			}
-			secret, err := stableSigningSecret(f, id)
+			secret, err := stableSigningSecret(f, l.sourceID)
 			if err != nil {
 				return err
 			}
@@ -146,12 +157,16 @@ func sourceArguments(f *cli.TenantFlags, source string) string {
 }
 
 func serveLasting(ctx context.Context, l *listener) error {
-	// The cluster refuses this request if the destination has a URL, or if listeners are not allowed.
-	first, err := l.api.Listen(ctx, l.sourceID, l.destination, types.Listening{Last: true})
-	if err != nil {
+	var first *types.NextAttempt
+	var found *types.Destination
+	err := l.duringStart(ctx, func() (err error) {
+		// The cluster refuses this request if the destination has a URL, or if listeners are not allowed.
+		if first, err = l.api.Listen(ctx, l.sourceID, l.destination, types.Listening{Last: true}); err != nil {
+			return err
+		}
+		found, err = l.api.Destination(ctx, l.sourceID, l.destination)
 		return err
-	}
-	found, err := l.api.Destination(ctx, l.sourceID, l.destination)
+	})
 	if err != nil {
 		return err
 	}
@@ -165,7 +180,11 @@ func serveLasting(ctx context.Context, l *listener) error {
 }
 
 func serveTemporary(ctx context.Context, l *listener, settings types.DestinationSettings, signingSecret string) error {
-	source, err := l.api.Source(ctx, l.sourceID, types.SourceQuery{})
+	var source *types.Source
+	err := l.duringStart(ctx, func() (err error) {
+		source, err = l.api.Source(ctx, l.sourceID, types.SourceQuery{})
+		return err
+	})
 	if err != nil {
 		return err
 	}
@@ -174,7 +193,7 @@ func serveTemporary(ctx context.Context, l *listener, settings types.Destination
 	settings.CallbackURL = new(fsm.ListenerURL)
 	settings.TimeoutSeconds = new(int64(temporaryTimeout / time.Second))
 	wanted := types.NewDestination{Name: l.destination, SigningSecret: signingSecret, DestinationSettings: settings}
-	made, err := l.api.CreateDestination(ctx, l.sourceID, wanted)
+	made, err := createTemporary(ctx, l, wanted)
 	if mayExist := err == nil || ctx.Err() != nil; mayExist {
 		defer removeTemporary(ctx, l)
 	}
@@ -207,6 +226,24 @@ func serveTemporary(ctx context.Context, l *listener, settings types.Destination
 			" --file event.json --destination " + l.destination)
 	}
 	return l.run(ctx)
+}
+
+// createTemporary creates the destination of a starting listener.
+func createTemporary(ctx context.Context, l *listener, wanted types.NewDestination) (made *types.Destination, err error) {
+	isRetry := false
+	err = l.duringStart(ctx, func() (err error) {
+		// The old leader may have created the destination without responding. Its name is random, so it is this listener's.
+		if isRetry {
+			_, err := l.api.DeleteDestination(ctx, l.sourceID, wanted.Name)
+			if err != nil && client.CodeOf(err) != cli.CodeNotFound {
+				return err
+			}
+		}
+		isRetry = true
+		made, err = l.api.CreateDestination(ctx, l.sourceID, wanted)
+		return err
+	})
+	return made, err
 }
 
 // announce prints the destination that the listener serves.

@@ -32,6 +32,9 @@ type listener struct {
 	service               *service
 	recreate              func(context.Context) error // adds a temporary destination again; nil for a permanent one
 
+	probe    func(context.Context) nodeState // checks the nodes while the listener starts
+	patience time.Duration                   // see lostLeaderPatience
+
 	sourceArguments string   // names the source in a suggested command
 	signatureAdvice []string // says which secret verifies which header; empty for a permanent destination
 	told            told

@@ -37,7 +37,8 @@ tenant, and needs the webhooks:read permission to view sources and webhooks:writ
 	f := cli.NewTenantFlags(t)
 	f.HintAtList("sources", "source list")
 	f.AddTo(cmd, cli.OneTenantUsage)
-	cmd.AddCommand(newSourceList(f), newSourceShow(f), newSourceCreate(f), newSourceUpdate(f), newSourceEnable(f),
+	cmd.AddCommand(cli.ReadOnly(newSourceList(f), newSourceShow(f))...)
+	cmd.AddCommand(newSourceCreate(f), newSourceUpdate(f), newSourceEnable(f),
 		newSourceDisable(f), newSourceDelete(f), newSourceDestination(f), newSourceSecret(f), newSourceRoll(f), newSourceTest(f))
 	return cmd
 }

@@ -26,7 +26,8 @@ The first destination is named "default", and is the source's own --callback-url
 		Example: `  syllecta source destination add stripe billing --tenant shop --callback-url https://billing.example/in --event-types 'invoice.*'
   syllecta source destination list stripe --tenant shop`,
 	}
-	cmd.AddCommand(newDestinationList(f), newDestinationShow(f), newDestinationAdd(f), newDestinationUpdate(f),
+	cmd.AddCommand(cli.ReadOnly(newDestinationList(f), newDestinationShow(f))...)
+	cmd.AddCommand(newDestinationAdd(f), newDestinationUpdate(f),
 		newDestinationSwitch(f, "enable", "Resume deliveries to a destination, starting with its held events", true),
 		newDestinationSwitch(f, "disable", "Pause deliveries to a destination and hold its events", false),
 		newDestinationRemove(f), newDestinationRoll(f))

@@ -41,8 +41,8 @@ audit log. An API key always acts on its own tenant.`,
 	f := cli.NewTenantFlags(t)
 	f.HintAtList("lapsed locks", "record list")
 	f.AddTo(cmd, cli.OneTenantUsage)
-	cmd.AddCommand(newRecordFind(f), newRecordList(f), newRecordScopes(f), newRecordShow(f), newRecordComplete(f), newRecordDelete(f),
-		newRecordErase(f))
+	cmd.AddCommand(cli.ReadOnly(newRecordFind(f), newRecordList(f), newRecordScopes(f), newRecordShow(f))...)
+	cmd.AddCommand(newRecordComplete(f), newRecordDelete(f), newRecordErase(f))
 	return cmd
 }
 

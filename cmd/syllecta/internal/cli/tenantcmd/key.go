@@ -40,7 +40,8 @@ permission can manage the keys of its own tenant.`,
 	f := cli.NewTenantFlags(t)
 	f.HintAtList("API keys", "key list")
 	f.AddTo(cmd, cli.OneTenantUsage)
-	cmd.AddCommand(newKeyCreate(f), newKeyGenerate(t, generate), newKeyList(f), newKeyRevoke(f))
+	cmd.AddCommand(cli.ReadOnly(newKeyList(f))...)
+	cmd.AddCommand(newKeyCreate(f), newKeyGenerate(t, generate), newKeyRevoke(f))
 	return cmd
 }
 
