@@ -30,9 +30,6 @@ const (
 	// same limit when it decompresses. When it compresses with --long or --ultra -22, it produces windows of exactly this
 	// size.
 	maxWindowBytes = 128 << 20
-	// maxLineBytes limits the length of a line in an armored file. It is more than a valid file needs: the armor format
-	// allows 64 bytes in a line, and 1 KiB of white space at each end of the file.
-	maxLineBytes = 4 << 10
 	// headBytes is enough to recognise each form.
 	headBytes = 512
 )
@@ -149,7 +146,7 @@ func (u *unpacked) refuse(form string, head []byte) error {
 func (u *unpacked) open(form string, r io.Reader, identities func() ([]age.Identity, error)) (io.Reader, error) {
 	switch form {
 	case Armor:
-		return armor.NewReader(&shortLines{r: r}), nil
+		return armor.NewReader(r), nil
 	case Gzip:
 		return gzip.NewReader(r)
 	case Zstd:
@@ -169,25 +166,6 @@ func (u *unpacked) open(form string, r io.Reader, identities func() ([]age.Ident
 	}
 	keys = append(slices.Clone(keys), lastIdentity{all: u, given: len(keys) > 0})
 	return age.Decrypt(r, keys...)
-}
-
-// shortLines is a reader that fails on a line of more than maxLineBytes. The armor reader would hold a whole line in memory
-// before it checks the length.
-type shortLines struct {
-	r    io.Reader
-	line int // the bytes since the last line break
-}
-
-func (s *shortLines) Read(p []byte) (int, error) {
-	if s.line > maxLineBytes {
-		return 0, fmt.Errorf("a line has more than %d bytes", maxLineBytes)
-	}
-	n, err := s.r.Read(p)
-	s.line += n
-	if at := bytes.LastIndexByte(p[:n], '\n'); at >= 0 {
-		s.line = n - at - 1
-	}
-	return n, err
 }
 
 // lastIdentity is an age identity that never matches. The age library tries it last, when no real identity has matched. In
