@@ -34,13 +34,18 @@ type Pair struct {
 	BeforeAnswer func(w http.ResponseWriter, r *http.Request) bool
 }
 
-// NewPair returns a pair whose follower redirects or forwards requests, as mode says.
-func NewPair(t *testing.T, mode api.FollowerMode) *Pair {
+// NewPair returns a pair whose follower redirects or forwards requests, as mode says. The changes edit both configurations.
+func NewPair(t *testing.T, mode api.FollowerMode, changes ...func(*api.Config)) *Pair {
 	t.Helper()
 	p := new(Pair)
 	p.Leader, p.Key = fakenode.New(t, "n1")
 	p.Follower, _ = fakenode.New(t, "n2")
-	change := func(c *api.Config) { c.Followers = mode }
+	change := func(c *api.Config) {
+		c.Followers = mode
+		for _, change := range changes {
+			change(c)
+		}
+	}
 	p.LeaderAPI = NewServer(t, p.Leader, change)
 	p.FollowerAPI = NewServer(t, p.Follower, change)
 	ts := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -118,7 +123,7 @@ func (p *Pair) LoseNextResponse(t *testing.T) {
 
 // NewWebhookPair returns a pair whose nodes have the sources stripe/default and square/two. Only the leader has a vault with
 // the key-encryption key, which a node needs to decrypt the sources' secrets.
-func NewWebhookPair(t *testing.T, mode api.FollowerMode) *Pair {
+func NewWebhookPair(t *testing.T, mode api.FollowerMode, changes ...func(*api.Config)) *Pair {
 	t.Helper()
 	p := NewPair(t, mode)
 	p.LeaderAPI.Gateway.Vault = envelope.NewVault(KEKs(t))

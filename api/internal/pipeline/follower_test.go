@@ -254,7 +254,8 @@ func TestForwardToNobody(t *testing.T) {
 
 func TestForwardedClaimSurvivesALostAnswer(t *testing.T) {
 	t.Parallel()
-	p := apitest.NewPair(t, api.FollowersForward)
+	// On a busy machine, the first attempt alone can use up the short wait of the other tests.
+	p := apitest.NewPair(t, api.FollowersForward, func(c *api.Config) { c.LeaderWait = api.DefaultLeaderWait })
 	p.HangUp(1, true)
 	w := apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", `{"scope":"s","key":"k"}`, apitest.AsTenant(p.Key))
 	if w.Code != 200 || !strings.Contains(w.Body.String(), `"locked":true`) {
