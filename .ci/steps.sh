@@ -54,6 +54,9 @@ trap finish EXIT
 PATH=$PATH:/usr/sbin # where Debian has nginx and nft
 # No test is left out for its length, and in CI none for want of a tool.
 export LONG_TESTS=1 REQUIRE_TOOLS=${REQUIRE_TOOLS-${CI:-}}
+# A test declares its own tier: see test/testcluster/tiers.go. Only the long stages run the tier Nightly.
+export SKIP_TIERS=Nightly
+[[ ${0##*/} != long-* ]] || SKIP_TIERS=''
 
 title() { printf '\n== %s (%d s)\n' "$1" "$SECONDS"; }
 
@@ -130,31 +133,19 @@ need() {
 # named NAME… prints the -run pattern for exactly these tests.
 named() { printf '^%s$\n' "$@" | paste -sd'|'; }
 
-# The stage tests leaves these out, because the stages faults and checkers run them, most at greater length.
-# shellcheck disable=SC2034
-{
-  fault_tests=(TestKill TestPartition TestBackup TestBootstrapRaces TestHungDisk TestPowerCuts TestContention TestWebhooks)
-  store_faults=('TestEveryByteOf.*' TestStoreOnAFullDisk TestStoreIsWhatWasStored TestStoreKilled)
-  fsm_checkers=(TestRandomHistories TestDeterminism 'TestInspectAndRebaseRefuseDamage.*' TestValidateAgreesWithDecode TestEntryDamage)
-  simulations='TestSim[A-Z].*'
-  # Only the long stages run these. Each is a larger or rarer case of what another test checks in every run.
-  slow_variants=(TestAuditChain TestFullTenant TestJoinUnderLoad TestRecoverTwo TestExpiredResultsLeaveTheDisk TestLinkerSetsTheVersion
-    TestManyRandomWorlds TestManyWorldsOfBadEvents TestManyMixturesOfFaults)
-  machines_for_long=(TestMachines{MajorityLost,ReleasedInstallPage,UpChecksFirst,UpUpgradesARelease,UpOnAPreparedMachine})
-  machines_for_long+=(TestMachines{UpAgain,Upgrade,Rotations,FileFromTheStart,FileAfterLosses,ReleasedRunbooks,CrashAndReboot})
-  machines_for_long+=(TestMachines{FileOfARelease,FileOfTheLastRelease,AllNodesMove,NodesWithBundles})
-  machines_for_long+=(TestMachines{TeamWithAMachineOff,TeamOnFullDisks,TeamRebuilds,LockLastsWhileItsRunLives})
-  machines_for_long+=(TestMachines{ExpiredWithoutKey,DeadMachineWithoutKey,ExpiredWithAMachineOff})
-  containers_in_every_run=(TestDocker TestKubernetesStartAndRestart TestEveryRecipeHasATest)
-  # The stage machines runs the package's scripts, too.
-  rare_installs=$(printf '^TestInstall$/^%s$\n' go_get pnpm_from_git a_machine_with_only_Go the_same_bytes_on_a_Mac_with_a_later_Go \
-    deb_with_its_scripts | paste -sd'|')
-  # These work long in one goroutine, count allocations, or need a process of their own under the race detector.
-  not_for_race=('TestEveryByteOf.*' TestStoreIsWhatWasStored TestStoreOnAFullDisk TestOutsizedFileIsRefusedCheaply "$simulations")
-  # These only drive programs that are built without the race detector.
-  not_for_race+=('TestDev(Ready|Bind|ChoosesFreePorts|KilledLeavesNothing|EndsWithGoRun|PortInUse)' TestApplyTheManual TestOneNodeIsOneCommand
-    TestTopHelpShowsANodeThatMakesKeys TestTimerSlack TestRootLeavesNoFilesInAnotherUsersDirectory TestSamples)
+# shellcheck disable=SC2034 # for the stages; each simulation of the cluster has such a name
+simulations='^TestSim[A-Z]'
+
+# declarations TIER DIR… prints the package and the name of each test below the directories that calls testcluster.TIER.
+declarations() {
+  grep -rlF --include='*_test.go' --exclude-dir={node_modules,.venv} "testcluster.$1(t)" "${@:2}" | xargs -r awk -v tier="$1" '
+    /^func / { name = $2; sub(/\(.*/, "", name) }
+    $0 ~ "^\t+testcluster\\." tier "\\(t\\)" { dir = FILENAME; sub(/\/[^\/]*$/, "", dir); print dir, name }' | sort -u
 }
+
+# tier TIER DIR… prints the -run pattern for those tests, and tier_packages prints their packages.
+tier() { declarations "$@" | awk '{ print "^" $2 "$" }' | sort -u | paste -sd'|'; }
+tier_packages() { declarations "$@" | cut -d' ' -f1 | sort -u; }
 
 # seed_of_today prints the first of a hundred seeds that no other day has.
 seed_of_today() { date -u +%y%j00; }
@@ -192,13 +183,21 @@ unmatched() {
   done <<<"${1//|/$'\n'}"
 }
 
+# skipped EVENTS prints each test that was skipped, with its reason. It leaves out the tests of other stages' tiers.
+skipped() {
+  sed -nE -e 's/.*"Action":"output",.*"Test":"([^"]*)","Output":" +([^ ]+\.go:[0-9]+: .*)\\n".*/reason \1 \2/p' \
+    -e 's/.*"Action":"skip",.*"Test":"([^"]*)".*/skip \1/p' "$1" |
+    awk '$1 == "reason" { reason[$2] = substr($0, length($1 $2) + 3) }
+      $1 == "skip" && reason[$2] !~ /another stage runs the tier/ { print "skipped " $2 ": " reason[$2] }'
+}
+
 # tests TITLE [-C MODULE] ARGUMENT… runs go test with the arguments, and counts the tests. Running no test is a failure.
 tests() {
   title "$1"
   shift
-  local module=. command=(go test) pattern=. previous='' argument runner status=0 events=$scratch/events.$BASHPID outcome
+  local module=. go_test=(go test) command pattern=. previous='' argument runner status=0 events=$scratch/events.$BASHPID outcome
   if [ "$1" = -C ]; then
-    module=$2 command=(go -C "$2" test)
+    module=$2 go_test=(go -C "$2" test)
     shift 2
   fi
   set -- -vet=off -count=1 -timeout=20m "$@"
@@ -207,15 +206,20 @@ tests() {
     [[ $argument != -run=* ]] || pattern=${argument#-run=}
     previous=$argument
   done
-  command=("LONG_TESTS=$LONG_TESTS" ${TAGS:+"GOFLAGS=-tags=$TAGS"} ${GORACE:+"GORACE=$GORACE"} ${GOTOOLCHAIN:+"GOTOOLCHAIN=$GOTOOLCHAIN"} "${command[@]}" "$@")
+  command=("LONG_TESTS=$LONG_TESTS" ${SKIP_TIERS:+"SKIP_TIERS=$SKIP_TIERS"} ${TAGS:+"GOFLAGS=-tags=$TAGS"} ${GORACE:+"GORACE=$GORACE"})
+  command+=(${GOTOOLCHAIN:+"GOTOOLCHAIN=$GOTOOLCHAIN"} "${go_test[@]}" "$@")
   echo "\$ $(shown "${command[@]}")"
 
   runner=$(tool "$gotestsum")
   : >"$events"
   # Tags go into GOFLAGS, which also reaches the builds that tests start.
   (cd "$module" && GOFLAGS="$(go env GOFLAGS) ${TAGS:+-tags=$TAGS}" "$runner" --format pkgname --format-icons text \
-    --format-hide-empty-pkg --jsonfile "$events" --raw-command -- "${as_user[@]}" go test -json "$@") || status=1
-  for outcome in pass fail skip; do grep -c "\"Action\":\"$outcome\",.*\"Test\":" "$events" || true; done | paste -s >>"$report/counts"
+    --format-hide-empty-pkg --hide-summary skipped --jsonfile "$events" --raw-command -- "${as_user[@]}" go test -json "$@") || status=1
+  skipped "$events"
+  {
+    for outcome in pass fail; do grep -c "\"Action\":\"$outcome\",.*\"Test\":" "$events" || true; done
+    skipped "$events" | wc -l
+  } | paste -s >>"$report/counts"
   grep -oE 'NOT CHECKED[^"\\]*' "$events" >>"$report/unchecked" || true
   [ "$status" = 0 ] || sed -nE 's/.*"Output":"(.*)\\n".*/\1/p' "$events" | grep -m1 -A60 'WARNING: DATA RACE' >>"$report/race" || true
   [ -z "${CI_EVENTS:-}" ] || cat "$events" >>"$CI_EVENTS"

@@ -74,6 +74,7 @@ var typeScriptImport = regexp.MustCompile(`(?m)^import .*\n`)
 // examples, and has the responses to them.
 func TestSamples(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.NotUnderRace(t, "it only drives another program")
 	t.Parallel()
 	d := describe(t)
 	if len(d.Samples) != len(samplePrograms) {

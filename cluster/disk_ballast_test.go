@@ -214,6 +214,8 @@ var storeRoundsFlag = flag.Int("store.rounds", 3, "how often TestStoreOnAFullDis
 // is there when the file is opened anew, and the file is whole.
 func TestStoreOnAFullDisk(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
+	testcluster.NotUnderRace(t, "it works for long in one goroutine")
 	for _, kind := range storeKinds {
 		for name, mount := range map[string]func(*testing.T, int64) string{"tmpfs": smallDisk, "ext4": smallExt4} {
 			t.Run(kind+" on "+name, func(t *testing.T) {

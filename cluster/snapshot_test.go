@@ -173,6 +173,8 @@ func TestReplayGivesTheSameDigest(t *testing.T) {
 // TestEveryByteOfASnapshot damages each byte of a snapshot's contents. None may be taken for good, nor replace a state.
 func TestEveryByteOfASnapshot(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
+	testcluster.NotUnderRace(t, "it works for long in one goroutine")
 	t.Parallel()
 	dir := portableDir(t)
 	intact, err := os.ReadFile(filepath.Join(newestIn(t, dir), "state.bin"))
@@ -243,6 +245,8 @@ func TestDamagedSnapshotIsRefused(t *testing.T) {
 // TestEveryByteOfTheMetadata damages each byte of meta.json. The damage is refused, or it means the same as before.
 func TestEveryByteOfTheMetadata(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
+	testcluster.NotUnderRace(t, "it works for long in one goroutine")
 	t.Parallel()
 	dir, _, _ := snapshottedDir(t)
 	newest := newestIn(t, dir)

@@ -249,7 +249,7 @@ const auditSection = int(sectionAudit) - 1
 // TestAuditChain: Restore, Inspect and Rebase notice every changed byte of the audit log, and every missing entry
 // except the last ones. The last hash shows those, if somebody keeps it elsewhere.
 func TestAuditChain(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	good := sectionsOf(t, governed(t).m)
 	entries := good[auditSection].records

@@ -13,6 +13,7 @@ import (
 // TestEntryDamage: DecodeEntry and VerifyEntry notice every changed byte and every truncation.
 func TestEntryDamage(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Checkers(t)
 	t.Parallel()
 	var cmds []Command
 	for _, g := range goldenCommands {

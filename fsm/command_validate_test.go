@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // wantValidated wants Validate to say of a command what encoding and decoding it does.
@@ -21,6 +23,7 @@ func wantValidated(tb interface{ Fatalf(string, ...any) }, cmd Command) {
 
 // TestValidateAgreesWithDecode: Validate and the decoder agree about every command, whichever fields are out of bounds.
 func TestValidateAgreesWithDecode(t *testing.T) {
+	testcluster.Checkers(t)
 	t.Parallel()
 	rapid.Check(t, func(rt *rapid.T) {
 		drawn := anyCommand().Draw(rt, "command")

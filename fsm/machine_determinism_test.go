@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // randomCommands draws a history of records' and tenants' commands in timestamp order, as the log would hold them.
@@ -108,6 +109,7 @@ func run(
 // TestDeterminism: the same history gives the same results, state and digest, however it is divided into entries,
 // wherever a node restarts from a snapshot or a checkpoint, and whatever its hash seed.
 func TestDeterminism(t *testing.T) {
+	testcluster.Checkers(t)
 	t.Parallel()
 	histories := *historiesFlag / 400
 	same := func(m *Machine) *Machine { return m }

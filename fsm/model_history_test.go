@@ -270,6 +270,7 @@ func (tr *trial) nextToken(pick func(n int) int, id RecordID) Token {
 // shortest history found that shows it.
 func TestRandomHistories(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Checkers(t)
 	t.Parallel()
 	const shards, steps = 4, 24
 	for shard := range shards {

@@ -66,6 +66,7 @@ func TestInspectCountsWhatRestoreKeeps(t *testing.T) {
 // Damage to any byte and any cut is refused by Inspect and Rebase alike, and leaves nothing that can be read.
 func TestInspectAndRebaseRefuseDamage(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Checkers(t)
 	t.Parallel()
 	file := written(t, governed(t).m.Snapshot())
 	for i := range file {
@@ -80,6 +81,7 @@ func TestInspectAndRebaseRefuseDamage(t *testing.T) {
 // The same at every block of a snapshot of many: at its first byte, in its middle and in its checksum.
 func TestInspectAndRebaseRefuseDamageInEveryBlock(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Checkers(t)
 	t.Parallel()
 	file := written(t, bigState(t).m.Snapshot())
 	ends := blockEnds(file)

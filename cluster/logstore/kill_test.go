@@ -24,6 +24,7 @@ var killsFlag = flag.Int("store.kills", 15, "how often TestStoreKilled kills the
 // every few writes. What it said to be written is there each time, and the store goes on.
 func TestStoreKilled(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	if job := os.Getenv(killedStoreEnv); job != "" {
 		kind, dir, _ := strings.Cut(job, " ")
 		writeUntilKilled(t, kind, dir)

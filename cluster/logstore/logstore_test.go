@@ -17,6 +17,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"go.etcd.io/bbolt"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 var discardLog = hclog.NewNullLogger()
@@ -179,6 +181,8 @@ func TestAbsentIsNotFatal(t *testing.T) {
 // TestEveryByteOfAnEntry damages every byte of an entry as the store keeps it. Either the entry is refused, and the
 // fatal error names it, or what was read is what was written.
 func TestEveryByteOfAnEntry(t *testing.T) {
+	testcluster.Faults(t)
+	testcluster.NotUnderRace(t, "it works for long in one goroutine")
 	t.Parallel()
 	for _, kind := range storeKinds {
 		t.Run(kind, func(t *testing.T) { t.Parallel(); testEveryByteOfAnEntry(t, kind) })

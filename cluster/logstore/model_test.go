@@ -88,6 +88,8 @@ func (m *storeModel) check(t rapid.TB, logs raft.LogStore, stable raft.StableSto
 // TestStoreIsWhatWasStored does at random with each of the stores what raft and a restore may do, closing it in between.
 func TestStoreIsWhatWasStored(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
+	testcluster.NotUnderRace(t, "it works for long in one goroutine")
 	t.Parallel()
 	for _, kind := range storeKinds {
 		t.Run(kind, func(t *testing.T) {

@@ -136,9 +136,7 @@ func walFileNames(t *testing.T, dir string) (names []string) {
 // told, and ends, but the race detector sees the two.
 func skipUnderRaceDetector(t *testing.T) {
 	t.Helper()
-	if raceDetector {
-		t.Skip("bbolt panics beside a goroutine of its own over a damaged file: run it without -race")
-	}
+	testcluster.NotUnderRace(t, "bbolt panics beside a goroutine of its own over a damaged file")
 }
 
 // TestEveryByteOfAWAL flips a bit of bytes, with -damage.stride=1 of every one that was ever written, in a log that was closed in good order and in one of
@@ -146,6 +144,7 @@ func skipUnderRaceDetector(t *testing.T) {
 // acknowledged, and nothing else.
 func TestEveryByteOfAWAL(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	skipUnderRaceDetector(t)
 	for _, closed := range []bool{true, false} {
@@ -187,6 +186,7 @@ func TestEveryByteOfAWAL(t *testing.T) {
 // TestEveryByteOfABoltFile is TestEveryByteOfAWAL for the other kind of store.
 func TestEveryByteOfABoltFile(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	skipUnderRaceDetector(t)
 	const want = 60

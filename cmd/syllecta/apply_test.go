@@ -14,6 +14,7 @@ import (
 // TestApplyTheManual follows docs/SETUP.md. No webhook arrives, so nothing is delivered.
 func TestApplyTheManual(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.NotUnderRace(t, "it only drives another program")
 	n := newOneNode(t)
 	page, err := os.ReadFile("../../docs/SETUP.md")
 	n.check(err)

@@ -171,6 +171,7 @@ func lockEverywhere(t *testing.T, r dev.Ready) {
 }
 
 func TestDevReady(t *testing.T) {
+	testcluster.NotUnderRace(t, "it only drives another program")
 	t.Parallel()
 	base := testcluster.FreeBlock(t)
 	if taken, err := net.Listen("tcp", loopback(base+300)); err == nil { // the first lock listener has to choose another port
@@ -382,6 +383,7 @@ func TestDevHealsAndKeepsData(t *testing.T) {
 
 func TestDevChoosesFreePorts(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.NotUnderRace(t, "it only drives another program")
 	t.Parallel()
 	args := []string{"--port=0", "--nodes=1", "--raft-multiplier=1"}
 	first, second := startDev(t, args...), startDev(t, args...)
@@ -397,6 +399,7 @@ func TestDevChoosesFreePorts(t *testing.T) {
 }
 
 func TestDevKilledLeavesNothing(t *testing.T) {
+	testcluster.NotUnderRace(t, "it only drives another program")
 	t.Parallel()
 	p := startDev(t, fmt.Sprintf("--port=%d", testcluster.FreeBlock(t)), "--nodes=1")
 	if p.ready.SelfCheck.Failover != nil {
@@ -410,6 +413,7 @@ func TestDevKilledLeavesNothing(t *testing.T) {
 
 func TestDevEndsWithGoRun(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.NotUnderRace(t, "it only drives another program")
 	t.Parallel()
 	// This fills Go's cache, so that the time for dev to start need not cover a build on a busy machine.
 	if out, err := exec.Command("go", "run", ".", "version").CombinedOutput(); err != nil {
@@ -424,6 +428,7 @@ func TestDevEndsWithGoRun(t *testing.T) {
 }
 
 func TestDevPortInUse(t *testing.T) {
+	testcluster.NotUnderRace(t, "it only drives another program")
 	t.Parallel()
 	path, err := binary()
 	if err != nil {
@@ -471,6 +476,7 @@ func takePort(t *testing.T, network, address string) {
 
 func TestDevBind(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.NotUnderRace(t, "it only drives another program")
 	t.Parallel()
 	base := testcluster.FreeBlock(t)
 	r := startDev(t, "--bind=0.0.0.0", fmt.Sprintf("--port=%d", base)).ready

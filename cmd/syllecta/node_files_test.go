@@ -15,6 +15,7 @@ import (
 
 func TestRootLeavesNoFilesInAnotherUsersDirectory(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.NotUnderRace(t, "it only drives another program")
 	t.Parallel()
 	testcluster.NeedRoot(t)
 	const nodeUser = 4711

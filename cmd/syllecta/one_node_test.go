@@ -96,6 +96,7 @@ func (n *oneNode) wantPage(browser *http.Client, method, url string, status int,
 }
 
 func TestOneNodeIsOneCommand(t *testing.T) {
+	testcluster.NotUnderRace(t, "it only drives another program")
 	t.Parallel()
 	n, ctx := newOneNode(t), t.Context()
 	secrets := func() [3]string {
@@ -173,6 +174,7 @@ func TestNodeWithoutToken(t *testing.T) {
 }
 
 func TestTopHelpShowsANodeThatMakesKeys(t *testing.T) {
+	testcluster.NotUnderRace(t, "it only drives another program")
 	t.Parallel()
 	n := newOneNode(t)
 	help, _, _ := program.Run(t, nil, "--help")

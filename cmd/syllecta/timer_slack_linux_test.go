@@ -17,6 +17,7 @@ import (
 
 // The threads of a node are those that matter: what is inherited from the thread that executed the program is theirs.
 func TestTimerSlack(t *testing.T) {
+	testcluster.NotUnderRace(t, "it only drives another program")
 	testcluster.NeedRoot(t) // to read the timer slack of another process
 	t.Parallel()
 	dev := startDev(t, "--nodes", "1", "--port", strconv.Itoa(testcluster.FreeBlock(t)))

@@ -56,7 +56,7 @@ func TestVersionVerb(t *testing.T) {
 
 // TestLinkerSetsTheVersion builds as build.sh does. The linker ignores -X in silence if the variable has moved.
 func TestLinkerSetsTheVersion(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	const want = "9.8.7-linked"
 	path := filepath.Join(t.TempDir(), "syllecta")

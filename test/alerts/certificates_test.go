@@ -12,10 +12,12 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/test/internal/harness"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestAllCertificatesExpire lets real certificates run out while the nodes use them.
 func TestAllCertificatesExpire(t *testing.T) {
+	testcluster.Nightly(t)
 	begin(t)
 	dir := filepath.Join(t.TempDir(), "tls")
 	c := harness.PlanCluster(t, 3, calm)

@@ -78,6 +78,7 @@ func sendEvents(t *testing.T, c *harness.Cluster, count int) {
 
 // TestDestinationReturns404 also changes the leader. No retry is due afterwards, so the new leader makes no attempt.
 func TestDestinationReturns404(t *testing.T) {
+	testcluster.Nightly(t)
 	begin(t)
 	c, p := newGateway(t, http.StatusNotFound)
 	sendEvents(t, c, 470)
@@ -111,6 +112,7 @@ func TestDestinationReturns410(t *testing.T) {
 }
 
 func TestLeadersClockIsOff(t *testing.T) {
+	testcluster.Nightly(t)
 	begin(t)
 	c := harness.PlanCluster(t, 3, calm)
 	wrong := c.Nodes[1]
@@ -131,6 +133,7 @@ func TestLeadersClockIsOff(t *testing.T) {
 }
 
 func TestNodeDies(t *testing.T) {
+	testcluster.Nightly(t)
 	begin(t)
 	c := harness.NewCluster(t, 3, calm)
 	p := new(prometheus).watch(t, targetsOf(c))
@@ -154,6 +157,7 @@ func TestNodeDies(t *testing.T) {
 }
 
 func TestBackupDirectoryIsUnwritable(t *testing.T) {
+	testcluster.Nightly(t)
 	begin(t)
 	// A file in place of the directory's parent stops root too, which permissions would not.
 	parent := filepath.Join(t.TempDir(), "mount")
@@ -177,6 +181,7 @@ func TestBackupDirectoryIsUnwritable(t *testing.T) {
 
 // TestTakeoverIsNoBlockedKey ends with a key that is really blocked, which shows that the alert could have fired.
 func TestTakeoverIsNoBlockedKey(t *testing.T) {
+	testcluster.Nightly(t)
 	begin(t)
 	c := harness.NewCluster(t, 1)
 	n := c.Nodes[0]
@@ -212,6 +217,7 @@ func TestTakeoverIsNoBlockedKey(t *testing.T) {
 }
 
 func TestFirewallClosesLeadersPort(t *testing.T) {
+	testcluster.Nightly(t)
 	begin(t)
 	network := faults.NewNetwork(t)
 	c := harness.NewClusterOn(t, network, 3, calm)

@@ -13,6 +13,7 @@ import (
 
 // TestUpgradeIsQuiet upgrades a cluster from 0.9.0, whose nodes export no warnings. Prometheus has the rules of both versions.
 func TestUpgradeIsQuiet(t *testing.T) {
+	testcluster.Nightly(t)
 	begin(t)
 	old, err := testcluster.Release4d10f16.Build(t.TempDir())
 	if errors.Is(err, testcluster.ErrNoHistory) {

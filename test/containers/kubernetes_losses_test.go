@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func (l *lab) machineOf(pod string) string {
@@ -27,6 +28,7 @@ func (l *lab) loseMachinesOf(pods ...string) {
 }
 
 func TestKubernetesUpdateWaitsForAPendingPod(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 3)
 	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
@@ -54,6 +56,7 @@ func TestKubernetesUpdateWaitsForAPendingPod(t *testing.T) {
 
 // TestKubernetesMendAPod gives only syllecta-0 too little memory, which the page's example mends.
 func TestKubernetesMendAPod(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 3)
 	l.customise("4Gi", "2Gi")
@@ -76,6 +79,7 @@ func TestKubernetesMendAPod(t *testing.T) {
 
 // TestKubernetesAllPodsMove gives all pods new addresses at once, so that each knows only outdated addresses of the others.
 func TestKubernetesAllPodsMove(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 3)
 	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
@@ -86,6 +90,7 @@ func TestKubernetesAllPodsMove(t *testing.T) {
 }
 
 func TestKubernetesLostMachine(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 4)
 	service := l.start(current)
@@ -103,6 +108,7 @@ func TestKubernetesLostMachine(t *testing.T) {
 
 // TestKubernetesLostVolumeAndRenewal also checks that the renewed certificate keeps the pod's new node id.
 func TestKubernetesLostVolumeAndRenewal(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 3)
 	jobs := l.startTraffic(l.start(current))
@@ -121,6 +127,7 @@ func TestKubernetesLostVolumeAndRenewal(t *testing.T) {
 }
 
 func TestKubernetesMajorityLost(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 3)
 	l.customise()
@@ -141,6 +148,7 @@ func TestKubernetesMajorityLost(t *testing.T) {
 // TestKubernetesRecoveryBesideOldVolumes leaves out the page's third step. So the other pods return with their old volumes, and all
 // pods have new addresses. The pods that were left out must not become a second cluster.
 func TestKubernetesRecoveryBesideOldVolumes(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 3)
 	l.start(current)

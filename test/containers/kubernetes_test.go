@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // start follows the first recipe with a build, and returns how clients reach the Service.
@@ -80,6 +81,7 @@ func TestKubernetesStartAndRestart(t *testing.T) {
 }
 
 func TestKubernetesUpgradeOfARelease(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 3)
 	jobs := l.startTraffic(l.start(released), client.WithoutRetries())
@@ -94,6 +96,7 @@ func TestKubernetesUpgradeOfARelease(t *testing.T) {
 }
 
 func TestKubernetesScaling(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 5)
 	l.customise()
@@ -118,6 +121,7 @@ func TestKubernetesScaling(t *testing.T) {
 }
 
 func TestKubernetesSetUpAndRestore(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 3)
 	service := l.start(current)

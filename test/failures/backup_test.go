@@ -28,6 +28,7 @@ const (
 // TestBackup saves and restores clusters of real processes by the command line that operators use.
 func TestBackup(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	t.Run("under load, into a fresh cluster", testBackupUnderLoad)
 	t.Run("the leader is killed", testRestoreKilled)

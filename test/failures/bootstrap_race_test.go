@@ -19,6 +19,7 @@ import (
 // outside of it says why.
 func TestBootstrapRaces(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	t.Run("more nodes than expected", testMoreThanExpected)
 	t.Run("overlapping views", testOverlappingViews)

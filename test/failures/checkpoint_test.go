@@ -95,7 +95,7 @@ func tableSizes(n *harness.Node) map[string]int64 {
 
 // TestJoinUnderLoad lets a node join over a slow link. The leader replaces the checkpoint that is on its way, again and again.
 func TestJoinUnderLoad(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	const passing = 3
 	c := harness.NewCluster(t, 1, frequentSnapshots)
@@ -193,7 +193,7 @@ func (l *slowLink) pass(in net.Conn, to string) {
 
 // TestExpiredResultsLeaveTheDisk sends nothing to a node once its results are in a checkpoint.
 func TestExpiredResultsLeaveTheDisk(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	const count = 120
 	c := harness.NewCluster(t, 1, frequentSnapshots)

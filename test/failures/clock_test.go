@@ -23,7 +23,7 @@ func (b datedBackup) isCurrent() bool { return time.Since(b.TakenAt).Abs() < tim
 
 // TestBackupsOfNodeWithWrongClock checks that backups and their metric have the date of the majority.
 func TestBackupsOfNodeWithWrongClock(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	dir := t.TempDir()
 	c := harness.PlanCluster(t, 3)
@@ -55,7 +55,7 @@ func TestBackupsOfNodeWithWrongClock(t *testing.T) {
 // TestBackupsAfterClockCorrection fills backup_keep with backups from the future. A single node has no majority that could
 // outvote its clock, so those backups are dated like the ones that older releases have left behind.
 func TestBackupsAfterClockCorrection(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	const keep = 3
 	dir := t.TempDir()

@@ -353,6 +353,7 @@ func freezeDisk(n *harness.Node) (thaw func()) {
 // can write nothing; the others go on, and it follows them when its disk is back.
 func TestHungDisk(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	f := &diskFaults{trial: newTrial(t, newClusterOnDisks(t, 3, mountExt4))}
 	var gaps []time.Duration

@@ -36,6 +36,7 @@ const (
 // Nothing may be lost but what a completed restore is meant to replace.
 func TestInterrupted(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	r := &interruptions{trial: newTrial(t, harness.NewCluster(t, 3)), backup: filepath.Join(t.TempDir(), "b.snapshot")}
 	fillBulk(t, r.c.Leader(), r.apiKey, bulkBytes/4)

@@ -31,6 +31,7 @@ const (
 // TestKill kills nodes under load, the leader at least every other time, freezes the leader, and ends all nodes at
 // once, as a power loss would. Then it reads everything through every node and checks the whole history.
 func TestKill(t *testing.T) {
+	testcluster.Faults(t)
 	t.Parallel()
 	// A process that wakes in the middle of a disk write cannot know that it was not the disk that hung, and would end.
 	f := newTrial(t, harness.NewCluster(t, 3))

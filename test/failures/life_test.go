@@ -49,6 +49,7 @@ const (
 // and the cluster must recover by itself.
 func TestLife(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	seed := cmp.Or(*harness.SeedFlag, rand.Uint64())
 	t.Logf("-seed=%d", seed)

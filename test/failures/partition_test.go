@@ -23,6 +23,7 @@ const (
 // acknowledges nothing and says so, the other one goes on, and when the network heals, so does the cluster.
 func TestPartition(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	w := faults.NewNetwork(t)
 	p := &partition{trial: newTrial(t, harness.NewClusterOn(t, w, 3)), net: w}

@@ -251,6 +251,7 @@ func readTermOfEntry(dir, key string) (term uint64, err error) {
 // TestPowerCuts cuts the power under load, with slow flushes and frequent snapshots. It checks the history as TestKill does.
 func TestPowerCuts(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	onEachStore(t, func(t *testing.T, f *powerFaults) {
 		for _, n := range f.c.Nodes {

@@ -208,7 +208,7 @@ func (f *trial) checkNoLeader(n *harness.Node) {
 // TestRecoverTwo recovers two of five nodes with the same list of peers, so that they go on as a cluster of two. The
 // one that had more leads.
 func TestRecoverTwo(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	c := harness.NewCluster(t, 5, "--snapshot-threshold=150")
 	f := newTrial(t, c)

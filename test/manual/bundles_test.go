@@ -5,10 +5,13 @@ package manual
 import (
 	"slices"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestMachinesNodesWithBundles adds, joins, removes and replaces nodes of a cluster that has never seen `cluster up`.
 func TestMachinesNodesWithBundles(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, "node1", "node2", "node3", "node4", "node5")
 	s.install(currentPackage, "node1", "node2", "node3", "node4", "node5")
 	s.sh(operator, `syllecta cluster bundle node1 node2 node3

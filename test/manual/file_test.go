@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // These tests change running clusters through cluster.toml and cluster rotate.
@@ -90,6 +91,7 @@ func TestMachinesFile(t *testing.T) {
 
 // TestMachinesRotations interrupts each rotation where the nodes differ most.
 func TestMachinesRotations(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	s.sh("node1", "echo a-secret-of-the-provider | syllecta source create generic --tenant shop --secret-file -")
 	s.sh(operator, "mkdir stale; cp -a tls cluster.toml stale; echo kek_mine:$(openssl rand -base64 32) >> stale/tls/kek; cp -a tls first")
@@ -131,6 +133,7 @@ func TestMachinesRotations(t *testing.T) {
 
 // TestMachinesFileOfARelease imports a cluster that 0.7.0 has made, upgrades it, goes back, and upgrades it for good.
 func TestMachinesFileOfARelease(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, threeMachines...)
 	old := s.download(firstUpPackage)
 	s.sh(operator, "dpkg-deb -x "+old+" old; old/usr/bin/syllecta cluster up --package "+old+" "+threeLogins)
@@ -169,6 +172,7 @@ func TestMachinesFileOfARelease(t *testing.T) {
 
 // TestMachinesFileOfTheLastRelease upgrades a cluster whose file the last release has written, goes back, and upgrades it for good.
 func TestMachinesFileOfTheLastRelease(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, threeMachines...)
 	old := s.download(lastPackage)
 	const oldUp = "old/usr/bin/syllecta cluster up "
@@ -199,6 +203,7 @@ func TestMachinesFileOfTheLastRelease(t *testing.T) {
 
 // TestMachinesFileFromTheStart begins with a file that the operator has written, and grows from one node. Its disks then go away.
 func TestMachinesFileFromTheStart(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, threeMachines...)
 	table := func(machine string) string {
 		return "[[nodes]]\nid = '" + machine + "'\nssh = 'admin@" + s.address(machine) + "'\naddress = '" + machine + "'\n"
@@ -238,6 +243,7 @@ func TestMachinesFileFromTheStart(t *testing.T) {
 
 // TestMachinesFileAfterLosses loses the system disk of a machine, fills the disks of the settings, and then loses all data and the directory.
 func TestMachinesFileAfterLosses(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, threeMachines...)
 	s.sh(operator, `mkdir tls; echo 'data_dir = "/srv/data"' > tls/syllecta.toml; `+upWithPackage+threeLogins)
 	s.sh("node3", "apt-get purge -y syllecta; rm -r /etc/syllecta")
@@ -261,6 +267,7 @@ func TestMachinesFileAfterLosses(t *testing.T) {
 // TestMachinesAllNodesMove gives all nodes new addresses in one run, as the page for nodes says. A killed node then
 // returns at yet another address, while gossip still takes it for alive at the old one.
 func TestMachinesAllNodesMove(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	s.saveResults(1)
 	s.onEach(threeMachines, "systemctl stop syllecta")

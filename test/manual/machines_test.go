@@ -5,6 +5,8 @@ package manual
 import (
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // The stage machines runs some tests whose names begin with TestMachines. The stage long-machines runs the others.
@@ -19,6 +21,7 @@ func TestMachinesInstallAndChangeNodes(t *testing.T) {
 }
 
 func TestMachinesMajorityLost(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	s.saveResults(1)
 	loseMajority(s)
@@ -26,6 +29,7 @@ func TestMachinesMajorityLost(t *testing.T) {
 
 // TestMachinesUpgrade upgrades the release's cluster with apt alone, and then loses its majority.
 func TestMachinesUpgrade(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteAsReleased(t, releasedPackage)
 	s.saveResults(1)
 	s.install(currentPackage, operator)
@@ -49,6 +53,7 @@ func (s *site) wantInstalledProgram(machine string) {
 
 // TestMachinesReleasedInstallPage keeps the scripts working that users have made from the release's page. It then purges a package.
 func TestMachinesReleasedInstallPage(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteAsReleased(t, currentPackage)
 	s.saveResults(1)
 	s.wantResult()
@@ -61,6 +66,7 @@ func TestMachinesReleasedInstallPage(t *testing.T) {
 }
 
 func TestMachinesCrashAndReboot(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	s.saveResults(1)
 	// A node that advertised Debian's address for its own name, 127.0.1.1, would get no gossip from the others.

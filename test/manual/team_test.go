@@ -5,6 +5,8 @@ package manual
 import (
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // In these tests, two operators work on one cluster. The first has made the cluster, in the home directory.
@@ -107,6 +109,7 @@ func missAReplacement(s *site) {
 // TestMachinesLockLastsWhileItsRunLives lets a run wait for a stopped voter, for longer than a silent run keeps its lock. It then
 // stops that run, as if the operator had closed the laptop.
 func TestMachinesLockLastsWhileItsRunLives(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	s.sh("node3", "systemctl stop syllecta")
 	s.await("node1", "syllecta cluster status | grep '2 of 3 voters'")
@@ -127,6 +130,7 @@ func TestMachinesLockLastsWhileItsRunLives(t *testing.T) {
 // TestMachinesTeamWithAMachineOff revokes the admin token while node3 is off. A colleague whose directory has the old token then
 // adds a node.
 func TestMachinesTeamWithAMachineOff(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	s.sh(operator, asColleague+pull+upWithFile+"; cp ../tls/ca.key tls; cp tls/admin-token ../leaked")
 	stop := s.startTraffic()
@@ -164,6 +168,7 @@ func TestMachinesTeamWithAMachineOff(t *testing.T) {
 
 // TestMachinesTeamOnFullDisks revokes the admin token although the first machine cannot store the new one.
 func TestMachinesTeamOnFullDisks(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	const rotate = "syllecta cluster rotate admin-token"
 	s.sh(operator, "cp tls/admin-token leaked")
@@ -183,6 +188,7 @@ func TestMachinesTeamOnFullDisks(t *testing.T) {
 // TestMachinesTeamRebuilds lets the colleague rebuild the cluster twice: on machines with the same names, and then on one old machine
 // and two that have other names.
 func TestMachinesTeamRebuilds(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	s.saveResults(1)
 	s.saveBackup()

@@ -53,6 +53,7 @@ const (
 
 // TestMachinesUpChecksFirst breaks one machine in one way after the other. At last it uses addresses, an alias of ssh and a password.
 func TestMachinesUpChecksFirst(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, threeMachines...)
 	s.refuses(operator, upWithPackage+"admin@node1 nobody@node2 admin@node9", "nobody@node2: ssh has failed", "admin@node9: ssh has failed")
 	s.refuses(operator, "syllecta cluster up "+threeLogins, "name its package with --package")
@@ -88,6 +89,7 @@ func TestMachinesUpChecksFirst(t *testing.T) {
 
 // TestMachinesUpAgain interrupts the first run, and then repeats the command for each of its other jobs.
 func TestMachinesUpAgain(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, "node1", "node2", "node3", "node4")
 	s.sh(operator, `mkdir tls; echo 'data_dir = "/srv/encrypted"' > tls/syllecta.toml
 		set -m; `+upWithPackage+threeLogins+` > first 2>&1 &
@@ -151,6 +153,7 @@ func TestMachinesUpAgain(t *testing.T) {
 
 // TestMachinesUpUpgradesARelease gives the command a cluster that the release's page has set up, with lines that the release ignores.
 func TestMachinesUpUpgradesARelease(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteAsReleased(t, releasedPackage)
 	s.saveResults(1)
 	s.sh("node2", `printf 'node_id = "other"\ndata_dir = "/srv/other"\nraft_advertise = "other:4100"\n' >> `+siteSettings+`
@@ -170,6 +173,7 @@ func TestMachinesUpUpgradesARelease(t *testing.T) {
 
 // TestMachinesUpOnAPreparedMachine gives a node its own id, port, key and disk. It takes the disk away, and then goes back to the release.
 func TestMachinesUpOnAPreparedMachine(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, "node1")
 	s.sh(operator, "mkdir tls; syllecta kek generate --out tls/kek; scp tls/kek node1:")
 	s.sh("node1", `mkdir /etc/syllecta /srv/disk /srv/data; mount --bind /srv/disk /srv/data; install -m 600 ~admin/kek /etc/syllecta
@@ -189,6 +193,7 @@ func TestMachinesUpOnAPreparedMachine(t *testing.T) {
 
 // TestMachinesReleasedRunbooks keeps the scripts working that users have made from the pages of 0.7.0, which name the machines.
 func TestMachinesReleasedRunbooks(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3, `default_ttl_seconds = "7d"`)
 	s.saveResults(1)
 	source, err := testcluster.Release1dc4285.Source()

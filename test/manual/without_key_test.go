@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // In these tests, a colleague who lacks ca.key repairs the cluster by running the commands that the messages print.
@@ -71,6 +73,7 @@ func (s *site) wantOnlyTheColleaguesCA() {
 // TestMachinesExpiredWithoutKey leaves one node running, lets systemd restart one in vain, and stops one. The
 // colleague begins with an empty directory.
 func TestMachinesExpiredWithoutKey(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	s.saveResults(1)
 	s.expireCertificates(threeMachines...)
@@ -87,6 +90,7 @@ func TestMachinesExpiredWithoutKey(t *testing.T) {
 }
 
 func TestMachinesDeadMachineWithoutKey(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	s.saveResults(1)
 	const withPackage = " --package ../syllecta.deb"
@@ -110,6 +114,7 @@ func TestMachinesDeadMachineWithoutKey(t *testing.T) {
 // TestMachinesExpiredWithAMachineOff follows the runbook, with the key and then without it. node3 misses the
 // rotation, and catches up.
 func TestMachinesExpiredWithAMachineOff(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3)
 	s.saveResults(1)
 	s.expireCertificates(threeMachines...)

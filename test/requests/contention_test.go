@@ -27,6 +27,7 @@ const (
 // all the others its result.
 func TestContention(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	c := harness.NewCluster(t, 3)
 	key := c.NewTenant("contention", 0).Key

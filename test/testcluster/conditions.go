@@ -1,7 +1,6 @@
 package testcluster
 
 import (
-	"flag"
 	"os"
 	"os/exec"
 	"testing"
@@ -77,14 +76,5 @@ func NeedRoot(t testing.TB) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		t.Skip("only root can run this test")
-	}
-}
-
-// Long marks a test that takes long. It skips the test unless the flag -run is given or the environment variable LONG_TESTS
-// is set. .ci/run sets that variable.
-func Long(t testing.TB) {
-	t.Helper()
-	if os.Getenv("LONG_TESTS") == "" && flag.Lookup("test.run").Value.String() == "" {
-		t.Skip("it takes long: name it with -run, or set LONG_TESTS=1")
 	}
 }

@@ -21,7 +21,7 @@ const clockError = 10 * time.Minute
 
 // TestLeaderWithWrongClock checks that webhooks are verified and signed by the date of the majority.
 func TestLeaderWithWrongClock(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	g := newClockGateway(t, 3)
 	leader := g.Nodes[0]
@@ -49,7 +49,7 @@ func TestLeaderWithWrongClock(t *testing.T) {
 // TestAllClocksJump moves all wall clocks at once, as NTP does, or the end of a laptop's sleep. Webhooks must follow the
 // clocks without waiting until the leader has corrected the stored date.
 func TestAllClocksJump(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {

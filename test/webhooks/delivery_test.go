@@ -27,6 +27,7 @@ const webhookKills = 2
 // what came in, nor the secret, is on any disk, in any log or backup.
 func TestWebhooks(t *testing.T) {
 	testcluster.Long(t)
+	testcluster.Faults(t)
 	t.Parallel()
 	c := harness.NewCluster(t, 3, "--kek-file="+harness.WriteKEK(t), "--callback-allow-cidr=127.0.0.1/32", "--snapshot-threshold=300")
 	apiKey := c.NewTenant("acme", 0).Key

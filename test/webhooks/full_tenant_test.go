@@ -25,7 +25,7 @@ import (
 // TestFullTenant: a tenant with the defaults is beyond its 256 MiB, and its provider keeps sending. No event vanishes, a new
 // destination gets all kept orders in their order, no edit of its filter lets a live event through, and it can be removed.
 func TestFullTenant(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	const orders, orderBytes, tenant = 400, 720_000, "/v1/admin/tenants/acme"
 	c := harness.NewCluster(t, 1, "--kek-file="+harness.WriteKEK(t), "--callback-allow-cidr=127.0.0.1/32")

@@ -214,7 +214,7 @@ func TestNoEventStaysQueued(t *testing.T) {
 }
 
 func TestManyMixturesOfFaults(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	checkMixtures(t, 60, 1_000)
 }

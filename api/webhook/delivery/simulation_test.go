@@ -344,7 +344,7 @@ func TestGoodEventsNeverWaitForBadOnes(t *testing.T) {
 }
 
 func TestManyWorldsOfBadEvents(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	checkProgress(t, 12, 300, worldBounds{
 		ordered:   bounds{meanWait: 38, longestWait: 2500, outOfOrder: 2},
@@ -361,7 +361,7 @@ func TestRandomWorlds(t *testing.T) {
 }
 
 func TestManyRandomWorlds(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	checkWorlds(t, 12, 1_000, worldBounds{
 		ordered:   bounds{meanWait: 1000, longestWait: 330000, outOfOrder: 45},

@@ -6,10 +6,14 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // A node that saves results flushes two tables at a time: one of records in order, and one of scattered keys.
 func TestManyTablesDoNotMultiplyCompactions(t *testing.T) {
+	if testcluster.RaceDetector {
+		testcluster.Long(t)
+	}
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		const rowsPerFlush, sample = 24, 60

@@ -5,10 +5,13 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // The test is not parallel, because it counts what the process allocates.
 func TestOutsizedFileIsRefusedCheaply(t *testing.T) {
+	testcluster.NotUnderRace(t, "it counts allocations")
 	var fields strings.Builder
 	for i := range 1_000 {
 		fmt.Fprintf(&fields, "k%d = 1\n", i)

@@ -65,6 +65,7 @@ func TestInstall(t *testing.T) {
 		checkBinary(t, sh.dir+"/syllecta")
 	})
 	way("go get", nil, func(t *testing.T, sh shell) {
+		testcluster.Nightly(t)
 		sh = withGoModulesFrom(sh, clone)
 		sh.run("go mod init example.com/shop; go get github.com/syllecta/syllecta/api/client")
 		checkClient(sh, "main.go", "go run .")
@@ -77,8 +78,14 @@ func TestInstall(t *testing.T) {
 		checkClient(sh, "main.go", "go run .")
 	})
 
-	way("a machine with only Go", []string{"dpkg-deb"}, checkBuildWithOnlyGo)
-	way("the same bytes on a Mac with a later Go", []string{"python3", "shasum"}, checkBuildOnAMac)
+	way("a machine with only Go", []string{"dpkg-deb"}, func(t *testing.T, sh shell) {
+		testcluster.Nightly(t)
+		checkBuildWithOnlyGo(t, sh)
+	})
+	way("the same bytes on a Mac with a later Go", []string{"python3", "shasum"}, func(t *testing.T, sh shell) {
+		testcluster.Nightly(t)
+		checkBuildOnAMac(t, sh)
+	})
 	way("archive", nil, func(t *testing.T, sh shell) {
 		sh.expect("syllecta "+version+" ", archive.dir+"/syllecta version")
 		checkJob(sh, archive.dir+"/syllecta")
@@ -99,6 +106,7 @@ func TestInstall(t *testing.T) {
 		checkSum(t, dist, stem+".deb")
 	})
 	way("deb with its scripts", []string{"dpkg", "unshare", "systemd-sysusers"}, func(t *testing.T, sh shell) {
+		testcluster.Nightly(t)
 		testcluster.NeedRoot(t)
 		const private = "unshare --mount --propagation private "
 		if out, err := sh.command(private + programs + "/overlay.sh true").CombinedOutput(); err != nil {
@@ -144,6 +152,7 @@ func TestInstall(t *testing.T) {
 		checkSum(t, dist, tarball)
 	})
 	way("pnpm from git", node, func(t *testing.T, sh shell) {
+		testcluster.Nightly(t)
 		sh.run(project + `pnpm() { npx --yes ` + pnpm + ` "$@" --store-dir "$PWD/store" --config.cache-dir="$PWD/cache"; }; ` +
 			documented(t, jsReadme, "pnpm add "))
 		checkTypeScript(sh)

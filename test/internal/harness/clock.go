@@ -52,7 +52,7 @@ func mapTestOffset() *atomic.Int64 {
 // start of the node's process. Later calls also affect a running process.
 //
 // The first call in a package builds a binary from the source, whatever the flag -binary says. With an empty build cache
-// that takes minutes, so the test should call testcluster.Long.
+// that takes minutes, so the test should call testcluster.Nightly.
 func (n *Node) SetClock(offset time.Duration) {
 	n.T.Helper()
 	path := n.Dir + ".clock"
