@@ -105,9 +105,15 @@ beside() {
 
 # tool PACKAGE@VERSION builds a Go program unless the user's cache has it, and prints its path.
 tool() {
-  local name=${1%@*} dir
+  local name=${1%@*} dir own
   dir=${XDG_CACHE_HOME:-$HOME/.cache}/syllecta-tools/$(go env GOVERSION | cut -d' ' -f1)/$1
-  [ -x "$dir/${name##*/}" ] || GOBIN=$dir go install "$1" >&2 || return
+  if [ ! -x "$dir/${name##*/}" ]; then
+    # Another stage may want the program at the same time, and must not find half of it.
+    own=$dir/$BASHPID
+    GOBIN=$own go install "$1" >&2 || return
+    mv -f "$own/${name##*/}" "$dir"
+    rmdir "$own"
+  fi
   echo "$dir/${name##*/}"
 }
 
@@ -138,6 +144,7 @@ simulations='^TestSim[A-Z]'
 
 # declarations TIER DIR… prints the package and the name of each test below the directories that calls testcluster.TIER.
 declarations() {
+  # shellcheck disable=SC2016 # the program is for awk
   grep -rlF --include='*_test.go' --exclude-dir={node_modules,.venv} "testcluster.$1(t)" "${@:2}" | xargs -r awk -v tier="$1" '
     /^func / { name = $2; sub(/\(.*/, "", name) }
     $0 ~ "^\t+testcluster\\." tier "\\(t\\)" { dir = FILENAME; sub(/\/[^\/]*$/, "", dir); print dir, name }' | sort -u

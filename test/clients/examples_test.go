@@ -24,6 +24,7 @@ import (
 //   - A text block directly after it is all that it prints.
 //   - A block that ends in "# keeps running" is a server. A text block after prose is what the first server has printed since.
 func TestExamples(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	root := orExit(filepath.Abs("../.."))
 	examples := map[string]func(*testing.T, *reader){

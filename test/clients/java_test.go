@@ -22,6 +22,7 @@ func needGson(t *testing.T) {
 
 // TestJavaOnce lets docs/examples/java-once meet faults. The test of the examples runs the commands of its page.
 func TestJavaOnce(t *testing.T) {
+	testcluster.Nightly(t)
 	needGson(t)
 	classes := t.TempDir()
 	compile := exec.Command("javac", "-Xlint:all,-classfile", "-Werror", "-cp", gsonJar, "-d", classes, "../../docs/examples/java-once/Once.java")

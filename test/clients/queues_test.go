@@ -61,6 +61,7 @@ var queueExamples = []queueExample{
 
 // TestQueueWorkers stops each example's worker in the middle of a job, and checks that the next delivery completes the job.
 func TestQueueWorkers(t *testing.T) {
+	testcluster.Nightly(t)
 	wantPageToShow(t, "tasks/queue-workers.md", "pages/shipping/asynq.go")
 	testcluster.Need(t, "redis-server")
 	t.Parallel()

@@ -34,12 +34,14 @@ func TestCIReportsEveryFailedStage(t *testing.T) {
 		t.Fatal(err)
 	}
 	bodies := map[string]string{
-		"stages/lint":     "step first false 'a b'\nstep second echo the second step ran",
-		"stages/tests":    "step only echo the second stage ran",
-		"stages/fuzz":     "exit 3",
-		"stages/race":     "beside step waiting sh -c 'echo it ran beside; exit 1'\nstep other true",
-		"stages/checkers": "step early sh -c 'echo it ran at priority $(nice); exit 1'",
-		"precompile":      "",
+		"stages/lint":       "step first false 'a b'\nstep second echo the second step ran",
+		"stages/tests":      "step only echo the second stage ran",
+		"stages/fuzz":       "exit 3",
+		"stages/race":       "beside step waiting sh -c 'echo it ran beside; exit 1'\nstep other true",
+		"stages/checkers":   "step early sh -c 'echo it ran at priority $(nice); exit 1'",
+		"stages/machines":   "step alone sh -c 'echo a machine failed; exit 1'",
+		"stages/containers": "step alone echo a container ran",
+		"precompile":        "",
 	}
 	var longOutput []string
 	for _, stage := range stageNames(t) {
@@ -67,6 +69,10 @@ func TestCIReportsEveryFailedStage(t *testing.T) {
 		{"tests checkers", 1, []string{
 			"\nit ran at priority 19", "s, in the background", "Repeat it with: .ci/run checkers", "this step: sh -c",
 		}, []string{".ci/run tests"}},
+		{"tests machines containers", 1, []string{
+			"#### machines\n\n== alone", "\na machine failed", "\na container ran", "s, in the background", "Repeat it with: .ci/run machines",
+		}, []string{".ci/run containers"}},
+		{"containers", 0, []string{"\na container ran"}, []string{"in the background"}},
 		{"long", 0, longOutput, []string{"#### tests"}},
 		{"tests lnit", 2, []string{`no stage "lnit"`, "\nlint "}, []string{"the second stage ran"}},
 	} {

@@ -45,7 +45,7 @@ func TestQuickAsksOnlyForRequiredStages(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ patterns, want string }{
 		{"lint tests race long-race long-go", ".ci/run tests race lint"},
-		{"*", ".ci/run tests faults machines containers clients integrations releases packages portable race checkers lint"},
+		{"*", ".ci/run tests faults clients machines containers integrations releases packages portable race checkers lint"},
 	} {
 		out, _ := selecting(t, `remaining_stages "$1"`, c.patterns)
 		command, note, _ := strings.Cut(out, "\n")
