@@ -106,6 +106,7 @@ func (s *Server) Attach(n *cluster.Node) {
 
 // facts returns the information about this node's API that the node sends to its peers.
 func (s *Server) facts() (f cluster.APIFacts) {
+	s.pipeline.AddFacts(&f)
 	s.records.AddFacts(&f)
 	s.gateway.AddFacts(&f)
 	if c := s.pipeline.Config().TLS; c != nil && c.GetCertificate != nil {

@@ -84,6 +84,7 @@ type APIFacts struct {
 	// Refusals lists the latest refusals of webhooks. The slice is read-only.
 	Refusals []WebhookRefusals
 	KEKs     KEKFacts
+	Requests RequestFacts
 }
 
 // KEKFacts name the key-encryption keys of a node. Reported is false for releases before 0.6.0.

@@ -134,6 +134,11 @@ func (v *visit) warningRow(w types.Warning) warningRow {
 		r.setBadge(w.Count, "lapsed")
 	case "key_expires":
 		r.describeKeyExpiry(v)
+	case "key_expired":
+		r.State.Word = "Expired"
+		r.Aside = ""
+		r.linkTo("Keys", v.Path("keys")+"#"+r.Target)
+		r.setBadge(1, "expired")
 	case "plan_nearly_used":
 		r.describePlanUsage(v)
 	}

@@ -48,11 +48,14 @@ func TestAlertsAreWarnings(t *testing.T) {
 		codes = append(codes, w.Code)
 	}
 	// These alerts cover what a node cannot report, so they have no warning.
-	want := []string{"SyllectaLeaderUnreachable", "SyllectaNodeUnreachable", "SyllectaWarningsMissing", "SyllectaWarningsStale"}
+	want := []string{
+		"SyllectaCrashLoop", "SyllectaLeaderUnreachable", "SyllectaNodeNotScraped", "SyllectaNodeUnreachable",
+		"SyllectaWarningsMissing", "SyllectaWarningsStale",
+	}
 	rules := harness.RunBinary(t, "generate", "prometheus-rules")
 	for _, code := range codes {
 		if slices.Contains([]string{
-			"locks_lapsed", "events_held", "plan_nearly_used", "key_expires", "source_refusing", "source_unmatched", "source_dropping",
+			"locks_lapsed", "events_held", "plan_nearly_used", "key_expires", "source_unmatched", "source_dropping",
 		}, code) {
 			continue // they concern a tenant, not the operator
 		}

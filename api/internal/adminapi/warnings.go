@@ -46,7 +46,10 @@ func (a *API) MonitorView() (view warnings.View, date time.Time, ok bool) {
 		return view, date, false
 	}
 	n := *attached
-	view = warnings.View{Node: n, Admin: true, Leads: n.IsLeader(), Delivery: a.Gateway.DeliveryOf, Inherited: a.inheritedFailure}
+	view = warnings.View{
+		Node: n, Admin: true, Leads: n.IsLeader(),
+		Delivery: a.Gateway.DeliveryOf, Inherited: a.inheritedFailure, Refusing: a.Gateway.RefusalsOfSources(),
+	}
 	return view, n.Date(), true
 }
 
@@ -59,6 +62,7 @@ func (req *request) warningsView() warnings.View {
 		Node: req.Node(), Admin: req.Role() != pipeline.RoleTenant, Leads: req.CaughtUp(),
 		Month:     func(id fsm.TenantID) *types.MonthUsage { return tenantapi.MonthOf(req.Node(), id) },
 		Inherited: req.api.inheritedFailure,
+		Refusing:  req.api.Gateway.RefusalsOfSources(),
 	}
 	v.Delivery, v.Intake = req.api.Gateway.SourceStates(req.Request)
 	if key := req.Key(); key != nil {

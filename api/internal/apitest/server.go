@@ -56,8 +56,9 @@ func (s *Server) Routes() []pipeline.RouteInfo {
 	return slices.DeleteFunc(s.Pipeline.Routes(), func(rt pipeline.RouteInfo) bool { return rt.Internal })
 }
 
-// Facts returns the status information about the gateway that this node would send to its peers.
+// Facts returns the status information about requests and the gateway that this node would send to its peers.
 func (s *Server) Facts() (f cluster.APIFacts) {
+	s.Pipeline.AddFacts(&f)
 	s.Gateway.AddFacts(&f)
 	return f
 }

@@ -124,6 +124,20 @@ func (a *API) SourceStates(of *pipeline.Request) (func(*fsm.Source) types.Source
 // DeliveryOf returns the state of a destination's deliveries. Unlike SourceStates, it needs no request.
 func (a *API) DeliveryOf(s *fsm.Source) types.SourceDelivery { return a.request(nil).deliveryOf(s) }
 
+// RefusalsOfSources returns a function that summarizes a source's current run of rejected webhooks, or returns nil if the
+// source is not refusing. Unlike SourceStates, it needs no request. The function reads the members' reports only once.
+func (a *API) RefusalsOfSources() func(*fsm.Source) *types.Refusal {
+	req := a.request(nil)
+	return func(s *fsm.Source) *types.Refusal {
+		rows := req.refusalRows(s)
+		if len(rows) == 0 {
+			return nil
+		}
+		_, refusing := summarizeRefusals(rows, a.pipeline.DateMs(req.Node()), req.Node().Arrivals(s.ID).LastAtMs)
+		return refusing
+	}
+}
+
 // request is a request to the gateway.
 type request struct {
 	*pipeline.Request

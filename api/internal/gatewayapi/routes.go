@@ -143,8 +143,9 @@ func sourceRoutes(under string, as pipeline.Role, reading, listening, write fsm.
 			Endpoint: pipeline.Handle(rollDestinationSecret, pipeline.OK("signing_secret_rolled")).
 				Or(problem.LimitReached, problem.NoKEK)},
 		{Method: "POST", Path: oneDestination + "/listen", Role: as, Scope: write, Lesser: listening, Limit: SourceBodyBytes,
-			Resend:   pipeline.ResendSame,
-			Endpoint: pipeline.Handle(listen, pipeline.OK("listened")).Waiting(listenerWait).Or(problem.Conflict, problem.Forbidden)},
+			Resend:    pipeline.ResendSame,
+			Unwatched: true, // a listener is a developer's tool, and polls again after any error
+			Endpoint:  pipeline.Handle(listen, pipeline.OK("listened")).Waiting(listenerWait).Or(problem.Conflict, problem.Forbidden)},
 		{Method: "POST", Path: oneDestination + "/test", Role: as, Scope: write, Lesser: listening, Limit: ownPayloadBodyBytes,
 			Endpoint: pipeline.Handle(testDestination, pipeline.OK("destination_tested")).
 				Or(problem.Conflict, problem.UsageLimitExceeded, problem.NoKEK, problem.EventsFull, problem.UpgradePending)},

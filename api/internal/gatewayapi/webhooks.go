@@ -44,6 +44,8 @@ type ingress struct {
 	compresses bool
 	// outdated is true if the request was refused only because of its timestamp.
 	outdated bool
+	// verified is true once the request is known to come from the provider.
+	verified bool
 	// seed identifies the request. It stays the same when a follower forwards the request to the leader a second time. The
 	// events' nonces are derived from it (see the method `nonce`).
 	seed string
@@ -63,7 +65,7 @@ func outOfTime(work string) *problem.Problem {
 // webhookEndpoint returns the endpoint that receives webhooks. Either the API key or the URL's path names the tenant.
 func webhookEndpoint() pipeline.Endpoint[*request] {
 	return pipeline.Coded(readSourceName, appendReceipt, receiveWebhook,
-		pipeline.OK("accepted"), pipeline.OK("cached"), pipeline.OK("handshake"),
+		pipeline.OK("accepted"), pipeline.OK("cached"), pipeline.OK(pipeline.OutcomeHandshake),
 		pipeline.Success{Status: http.StatusAccepted, Outcome: "queued"})
 }
 
@@ -109,7 +111,7 @@ func receiveWebhook(ctx context.Context, req *request, in types.WebhookQuery) (*
 	receipt.OK = true
 	switch {
 	case got.receipt.Handshake:
-		req.SetOutcome("handshake")
+		req.SetOutcome(pipeline.OutcomeHandshake)
 	case got.cached():
 		req.SetOutcome("cached")
 		receipt.Cached = true
@@ -131,6 +133,23 @@ func (req *request) LogAttrs() []slog.Attr {
 		return nil
 	}
 	return []slog.Attr{slog.String("tenant", req.webhook.tenant.PublicID), slog.String("source", req.webhook.source.PublicID)}
+}
+
+// Recipient implements pipeline.IngressRequest.
+func (req *request) Recipient() (tenant fsm.TenantID, verified bool) {
+	if req.webhook != nil {
+		return req.webhook.tenant.ID, req.webhook.verified
+	}
+	var query types.WebhookQuery
+	dir := req.Node().Directory()
+	t := dir.TenantByName(req.Param("tenant"))
+	if t == nil || readSourceName(req, &query) != nil {
+		return 0, false
+	}
+	if _, p := sourceFor(dir, t, req.Param("provider"), query.Source); p != nil {
+		return 0, false
+	}
+	return t.ID, false
 }
 
 // ingressTo looks up the request's tenant and the source with the given name, and returns the ingress for that source.
@@ -318,6 +337,7 @@ func (req *request) verifyWebhook(ctx context.Context, in *ingress, adapter *web
 		return receipt, req.problemOfWebhook(in.source, err)
 	}
 	certificates.keepVerified()
+	in.verified = !receipt.Handshake
 	return receipt, nil
 }
 

@@ -228,7 +228,7 @@ func (c *Caller) identifyTenant(ctx context.Context, secret string, throttled bo
 	if key == nil || !wellFormed {
 		return refusedKey()
 	}
-	return c.admit(dir, key)
+	return c.admitClient(dir, key)
 }
 
 // admit makes the tenant of an API key the principal, unless the key is revoked or expired.

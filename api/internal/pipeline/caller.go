@@ -39,6 +39,12 @@ type Caller struct {
 	forwarded bool
 	// overflow says that the connection exceeds the connection limit. It is closed after the response.
 	overflow bool
+	// nodeFull says that the overflow is due to the limit on all connections, and not only to the limit for one address.
+	nodeFull bool
+	// ticketRefused says that the leader has not accepted the ticket of this node's latest forwarded request.
+	ticketRefused bool
+	// forwardErr is why the latest attempt to forward the request got no response. It is nil after a response.
+	forwardErr error
 	// ambiguous says that an earlier attempt has failed ambiguously: its response was lost, and it may have changed something.
 	ambiguous bool
 	// current says that CatchUp has succeeded for this request.

@@ -57,7 +57,7 @@ func (c *Conn) begin() {
 // Authenticate sets the connection's API key. If the key is refused, the connection keeps its previous one.
 func (c *Conn) Authenticate(apiKey string) *problem.Problem {
 	c.begin()
-	c.overflow = isOverflow(c.ctx)
+	c.overflow, c.nodeFull = overflowOf(c.ctx)
 	identify := func(throttled bool) *problem.Problem { return c.identifyTenant(c.ctx, apiKey, throttled) }
 	for _, check := range [...]func() *problem.Problem{
 		c.checkConnectionLimit,
@@ -92,7 +92,7 @@ func (c *Conn) readmit() *problem.Problem {
 	if key == nil {
 		return refusedKey()
 	}
-	return c.admit(dir, key)
+	return c.admitClient(dir, key)
 }
 
 // Do serves the next request. If this node leads, Do calls the function `apply`. Otherwise it forwards the request, and

@@ -172,10 +172,31 @@ func withOverflow(ctx context.Context, c net.Conn) context.Context {
 	return ctx
 }
 
-// isOverflow reports whether the connection with that context is still without a slot, after trying to take one.
-func isOverflow(ctx context.Context) bool {
+// overflowOf reports whether the connection with that context is still without a slot, after trying to take one. nodeFull
+// says that a connection from any other address would not get one either.
+func overflowOf(ctx context.Context) (overflow, nodeFull bool) {
 	c, ok := ctx.Value(overflowKey{}).(*connection)
-	return ok && !c.takeSlot()
+	if !ok || c.takeSlot() {
+		return false, false
+	}
+	return true, c.from.isFull()
+}
+
+// isFull reports whether all slots are in use.
+func (l *connections) isFull() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.count >= l.most {
+		return true
+	}
+	if l.shared == nil {
+		return false
+	}
+	if !l.shared.TryAcquire(1) {
+		return true
+	}
+	l.shared.Release(1)
+	return false
 }
 
 // checkConnectionLimit refuses a request on an overflow connection.

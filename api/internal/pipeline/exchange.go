@@ -43,6 +43,9 @@ type exchange struct {
 	// the response involves reading the leader's response, which still needs that context.
 	cancel context.CancelFunc
 
+	// leaderCode is the error code in the leader's response, if this node has passed on a 503.
+	leaderCode string
+
 	status int // 0 until a part of the response is sent
 }
 
@@ -157,6 +160,8 @@ const (
 	outcomeCallerGone = "caller_gone"
 	// outcomeCut is the outcome of a response of which the client got only a part.
 	outcomeCut = "cut"
+	// OutcomeHandshake is the outcome of a provider's request that only tests the endpoint. It may need no signature.
+	OutcomeHandshake = "handshake"
 )
 
 // writeNotes sets the response headers for the receipt (the index and term of the log entry that applied the request) and

@@ -33,6 +33,7 @@ const (
 	LimitedAddress         = limitedAddress
 	LimitedFailedAuth      = limitedFailedAuth
 	MaxAnonymousBytes      = maxAnonymousBytes
+	MaxExpiredKeysOfTenant = maxExpiredKeysOfTenant
 	MaxHeaderBytes         = maxHeaderBytes
 	MaxLargeAnonymousBytes = maxLargeAnonymousBytes
 	MaxLargePerAddress     = maxLargePerAddress

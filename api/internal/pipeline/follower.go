@@ -50,6 +50,7 @@ func (c *Caller) OnLeader(ctx context.Context, op func() error) error {
 			if c.lastResort != nil {
 				return c.lastResort()
 			}
+			c.logForwardError()
 			return c.withoutResult()
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -35,6 +36,8 @@ const (
 	// maxRefusalBytes limits how much of an error response from the leader a follower reads in order to decide whether to
 	// pass that response on to the client.
 	maxRefusalBytes = 8 << 10
+	// forwardLogEvery is the shortest time between two log lines about a leader that cannot be reached.
+	forwardLogEvery = 10 * time.Second
 )
 
 func newForwarder(roots func() *x509.CertPool, maxConnections int) *http.Transport {
@@ -54,6 +57,7 @@ func newForwarder(roots func() *x509.CertPool, maxConnections int) *http.Transpo
 type leaderResponse struct {
 	*http.Response           // nil until the leader has responded
 	body           io.Reader // the whole body, including any part that readResponse has consumed
+	code           string    // the error code of a 503, or ""
 	done           func()
 }
 
@@ -113,10 +117,15 @@ func (c *Caller) forward(ctx context.Context, leader cluster.Peer, f forwarding)
 		return responded, p
 	}
 	resp.Response, err = c.roundTrip(req, leader, &f)
+	c.ticketRefused = false
 	if err == nil {
+		c.forwardErr = nil
 		return c.readResponse(resp, f.redirect != nil)
 	}
 	c.err = err
+	if c.forwardErr == nil || ctx.Err() == nil { // the end of the request says less than an earlier error
+		c.forwardErr = fmt.Errorf("forwarding to %s at %s: %w", leader.ID, leader.HTTPURL, err)
+	}
 	switch {
 	case !connected.Load() && f.redirect != nil: // the leader may advertise an address that only clients reach
 		return responded, f.redirect(leader)
@@ -128,6 +137,20 @@ func (c *Caller) forward(ctx context.Context, leader cluster.Peer, f forwarding)
 		return maybeApplied, nil
 	default:
 		return responded, errors.Join(cluster.ErrOutcomeUnknown, err)
+	}
+}
+
+// logForwardError logs why this node could not reach the leader. Call it when a request gives up, and not after each attempt,
+// because attempts also fail during every change of leader.
+func (c *Caller) logForwardError() {
+	if c.forwardErr == nil || errors.Is(c.forwardErr, context.Canceled) {
+		return
+	}
+	now := c.Now()
+	last := c.s.forwardLoggedAt.Load()
+	due := last == nil || now.Sub(*last).Abs() >= forwardLogEvery
+	if due && c.s.forwardLoggedAt.CompareAndSwap(last, &now) {
+		c.s.cfg.Logger.Warn("cannot reach the leader's HTTP port, so requests fail", "requestId", c.id, "error", c.forwardErr)
 	}
 }
 
@@ -234,10 +257,13 @@ func (c *Caller) readResponse(resp *leaderResponse, redirectable bool) (attemptR
 		// that it was granted before. So this refusal shows that the earlier attempt was not granted a lock.
 		resp.body = bytes.NewReader(refusal)
 	case status == http.StatusTooManyRequests && throttlesTickets(resp.Header):
+		c.ticketRefused = true
 		return responded, c.withoutResult()
 	case status == http.StatusServiceUnavailable, status == http.StatusTooManyRequests && c.ambiguous:
 		refusal, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusalBytes))
-		if result := c.refusalResult(refusal); result != responded {
+		resp.code = codec.ProblemCode(refusal)
+		c.ticketRefused = resp.code == problem.RedirectExpired.Code
+		if result := c.refusalResult(resp.code); result != responded {
 			return result, nil
 		}
 		resp.body = bytes.NewReader(refusal)
@@ -256,8 +282,8 @@ func throttlesTickets(h http.Header) bool {
 
 // refusalResult classifies a 503 or 429 response of the leader. It returns the constant `responded` if the client should get
 // that response.
-func (c *Caller) refusalResult(refusal []byte) attemptResult {
-	switch code := codec.ProblemCode(refusal); {
+func (c *Caller) refusalResult(code string) attemptResult {
+	switch {
 	case code == problem.NoLeader.Code, code == problem.RedirectExpired.Code:
 		return notApplied
 	case code == problem.UsageLimitExceeded.Code:

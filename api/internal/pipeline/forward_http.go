@@ -150,6 +150,7 @@ func (x *exchange) passOn(resp *leaderResponse) {
 		h[name] = values
 	}
 	x.outcome = "forwarded"
+	x.leaderCode = resp.code
 	x.WriteHeader(resp.StatusCode)
 	buffer := copyBuffers.Get().(*copyBuffer)
 	defer copyBuffers.Put(buffer)

@@ -19,6 +19,9 @@ type IngressRequest interface {
 	// Addressee returns the tenant to which the webhook is addressed, or 0 if that is not known yet. The memory for the body
 	// counts against that tenant's share.
 	Addressee(ctx context.Context) (fsm.TenantID, *problem.Problem)
+	// Recipient returns the tenant of the source to which the webhook is addressed, or 0 if this node knows no such source.
+	// verified says that this node has verified the signature. Recipient is called after the response, and never waits.
+	Recipient() (tenant fsm.TenantID, verified bool)
 	// Refused is called with each error response that this node sends.
 	Refused(*problem.Problem)
 	// LogAttrs returns the attributes that identify the addressee when a failure is logged. It returns nil if the handler

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/syllecta/syllecta/api/internal/failures"
 )
 
 // requestBuckets are the histogram buckets for the latency of requests, in seconds. They range from one commit on a fast
@@ -59,6 +61,7 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 type Meter struct {
 	seconds  prometheus.Observer
 	requests *prometheus.CounterVec // all labels except "code" are already set
+	results  *failures.Route        // see CountResult
 
 	grow   sync.Mutex
 	byCode atomic.Pointer[map[string]prometheus.Counter]
@@ -74,6 +77,7 @@ func (s *Server) Meter(method, label string) *Meter {
 	return &Meter{
 		seconds:  m.seconds.WithLabelValues(label),
 		requests: m.requests.MustCurryWith(prometheus.Labels{"route": label, "method": method}),
+		results:  s.failures.Route(method + " " + label),
 	}
 }
 

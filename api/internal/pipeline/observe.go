@@ -39,6 +39,7 @@ func (x *exchange) finish() {
 	}
 	x.route.meter.Observe(seconds)
 	x.route.meter.Counter(x.outcome).Inc()
+	x.countResult()
 	if x.status >= http.StatusBadRequest {
 		var about []slog.Attr
 		if x.route.Ingress {

@@ -47,7 +47,9 @@ type Route[R any] struct {
 	Ingress bool
 	// Internal marks routes that the description of the API leaves out.
 	Internal bool
-	Endpoint Endpoint[R]
+	// Unwatched marks a route whose errors do not count toward the warning about failing requests.
+	Unwatched bool
+	Endpoint  Endpoint[R]
 
 	meter *Meter
 }
@@ -61,7 +63,7 @@ type RouteInfo = Route[any]
 func (rt *Route[R]) info() RouteInfo {
 	return RouteInfo{
 		rt.Method, rt.Path, rt.Role, rt.Operator, rt.Scope, rt.Lesser, rt.Limit, rt.Query, rt.Timeout, rt.Reserves, rt.Resend,
-		rt.Stream, rt.Ingress, rt.Internal, Endpoint[any]{description: rt.Endpoint.description}, rt.meter,
+		rt.Stream, rt.Ingress, rt.Internal, rt.Unwatched, Endpoint[any]{description: rt.Endpoint.description}, rt.meter,
 	}
 }
 

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/syllecta/syllecta/api/internal/codec"
+	"github.com/syllecta/syllecta/api/internal/failures"
 	"github.com/syllecta/syllecta/api/internal/limiter"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
@@ -64,6 +65,9 @@ type Server struct {
 	attachOne       sync.Once
 	keyHasher       atomic.Pointer[keyHasher]
 	tickets         *usedTickets
+	failures        failures.Watch
+	expiredKeys     expiredKeys
+	forwardLoggedAt atomic.Pointer[time.Time] // see logForwardError
 
 	perAddress  *limiter.Buckets[netip.Addr]
 	perChanger  *limiter.Buckets[fsm.TenantID]
@@ -210,7 +214,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h["Cache-Control"] = noStore
 	h["X-Content-Type-Options"] = noSniff
 	x.setRequestID(newRequestID())
-	x.overflow = isOverflow(r.Context())
+	x.overflow, x.nodeFull = overflowOf(r.Context())
 	if x.overflow || s.draining.Err() != nil {
 		h["Connection"] = []string{"close"}
 	}

@@ -178,11 +178,14 @@ func (c *caller) claimAll(ctx context.Context, claims []types.Claim) (*types.Cla
 
 	out := make([]types.BatchResult, len(calls))
 	err := c.runAll(ctx, calls, func(i int, r *fsm.Result, p *problem.Problem) {
+		outcome := ""
 		if p != nil {
 			out[i].Problem = p.Document(c.ID())
+			outcome = p.Kind.Code
 		} else {
 			out[i].ClaimResult = c.claimResultOf(r)
 		}
+		c.CountResult(c.api.partMetrics[codec.KindClaim], outcome) // the request succeeds even if its claims fail
 	})
 	return &types.ClaimBatchResult{Results: out}, err
 }
@@ -236,6 +239,9 @@ func (req *request) Finished(outcome string, seconds float64) {
 			m := req.api.partMetrics[part.kind]
 			m.Observe(seconds)
 			m.Counter(cmp.Or(part.outcome, outcome)).Inc()
+			if part.outcome != "" { // otherwise the request as a whole has been counted
+				req.CountResult(m, part.outcome)
+			}
 		}
 	}
 }

@@ -50,6 +50,7 @@ func (l *LockSession) Authenticate(apiKey string) *LockProblem {
 		l.c.api.lockAuthMetrics.Counter(p.Kind.Code).Inc()
 		l.countFailure(p.Kind)
 		l.conn.LogFailure(lockListenerLabel, p.Kind)
+		l.conn.CountRejection(l.c.api.lockAuthMetrics, apiKey)
 		return lockProblemOf(p)
 	}
 	l.c.api.lockAuthMetrics.Counter("done").Inc()
@@ -98,6 +99,7 @@ func (l *LockSession) serve(ops []LockOp, results []LockResult) {
 			outcome = "done"
 		}
 		c.api.lockMetrics[op.Action].Counter(outcome).Inc()
+		c.CountResult(c.api.lockMetrics[op.Action], outcome)
 	}
 	if failed != nil {
 		l.conn.LogFailure(lockListenerLabel, problem.KindOf(results[0].Problem.Code))

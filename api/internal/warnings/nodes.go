@@ -59,6 +59,7 @@ var nodeChecks = []struct {
 	{"no_room_for_copy", aboutOneNode, eachNode("tasks/sizing.md", (*clusterView).noSpaceForCopy)},
 	{"snapshots_failing", aboutOneNode, eachNode("emergencies/snapshots-fail.md", (*clusterView).snapshotsFailing)},
 	{"kek_missing", aboutOneNode, eachNode("emergencies/kek-missing.md", (*clusterView).kekMissing)},
+	{"requests_failing", aboutOneNode, eachNode("emergencies/requests-failing.md", (*clusterView).requestsFailing)},
 	{"certificate_ends", aboutOneNode, eachNode("tasks/keys.md", (*clusterView).certificateEnds)},
 	{"files_unusable", aboutOneNode, eachNode("tasks/keys.md", (*clusterView).filesUnusable)},
 	{"secrets_differ", aboutCluster, (*clusterView).secretsDiffer},

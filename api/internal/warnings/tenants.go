@@ -31,7 +31,8 @@ var tenantChecks = []struct {
 	find     func(*tenantView) []types.Warning
 }{
 	{"source_failing", fsm.ScopeWebhooksRead, true, forOperator, (*tenantView).sourceFailing},
-	{"source_refusing", fsm.ScopeWebhooksRead, false, forTenant, (*tenantView).sourceRefusing},
+	{"source_refusing", fsm.ScopeWebhooksRead, false, forOperator, (*tenantView).sourceRefusing},
+	{"key_expired", fsm.ScopeAdminTenant, false, forOperator, (*tenantView).keyExpired},
 	{"events_failed", fsm.ScopeEventsRead, false, forOperator, (*tenantView).eventsFailed},
 	{"deliveries_late", fsm.ScopeWebhooksRead, true, forOperator, (*tenantView).deliveriesLate},
 	{"source_dropping", fsm.ScopeWebhooksRead, false, forTenant, (*tenantView).sourceDropping},
@@ -52,8 +53,10 @@ type View struct {
 	Delivery func(*fsm.Source) types.SourceDelivery
 	// Inherited returns an earlier leader's failed attempt; see delivery.DestinationState.InheritedFailure.
 	Inherited func(*fsm.Source) fsm.Attempt
-	Intake    func(*fsm.Source) types.SourceIntake
-	Month     func(fsm.TenantID) *types.MonthUsage
+	// Refusing returns the same as the field Refusing of Intake, at less cost.
+	Refusing func(*fsm.Source) *types.Refusal
+	Intake   func(*fsm.Source) types.SourceIntake
+	Month    func(fsm.TenantID) *types.MonthUsage
 }
 
 // tenantView is the input of the checks of a tenant.
@@ -63,6 +66,8 @@ type tenantView struct {
 	now    time.Time // the wall-clock time, derived from the cluster clock
 	lapsed map[fsm.TenantID]fsm.LapsedLocks
 	tenant *fsm.Tenant
+	// expiredUses is the cache of expiredKeyUses.
+	expiredUses map[string]int64
 	// forAlerts leaves out the destinations that are no concern of the person on call; see destinations.
 	forAlerts bool
 }
@@ -198,8 +203,8 @@ func whyFailed(err string, status int64) string {
 }
 
 func (v *tenantView) sourceRefusing() (found []types.Warning) {
-	for _, s := range v.dir.Sources(v.tenant.ID) {
-		if r := v.Intake(s).Refusing; r != nil {
+	for _, s := range v.destinations() {
+		if r := v.Refusing(s); r != nil {
 			w := v.ofSource(s, r.FirstAt, r.Count, fmt.Sprintf("has refused %d webhooks, and accepted none since: %s", r.Count, r.Text))
 			w.Severity = failsNow
 			found = append(found, w)

@@ -27,13 +27,14 @@ groups:
           )
 
       # Nodes that are down, gone from service discovery or still starting report nothing of a leader. The second part covers
-      # that, for a day, unless the certificates of all targets have expired. So silence this alert when you give up a cluster
-      # or rename its job.
+      # that, unless the certificates of all targets have expired. A job counts as a cluster for a day after one of its nodes
+      # has responded. The job "syllecta" counts for as long as it has targets, even if Prometheus has never reached them.
+      # So silence this alert when you give up a cluster or rename its job.
       - alert: SyllectaNoLeader
         expr: |-
           max by (job) (syllecta_raft_has_leader) == 0
           or (
-            max by (job) (last_over_time(syllecta_build_info[1d]))
+            (max by (job) (last_over_time(syllecta_build_info[1d])) or max by (job) (up{job="syllecta"}))
             unless max by (job) (syllecta_raft_has_leader)
             unless count by (job) (instance:syllecta_scrape_failed:certificate_expired) == count by (job) (up)
           )
@@ -61,6 +62,53 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}, although {{ $labels.job }} does not report it as down."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-unreachable.md
+
+      # Every node exports node_down for every member, so its series list the members. A target that fails or exports no
+      # warnings may be the missing node, and has an alert of its own.
+      - alert: SyllectaNodeNotScraped
+        expr: |-
+          max by (job, node) (syllecta_warnings{code="node_down"}) == 0
+          unless on (job, node) syllecta_warning_rounds_total
+          unless on (job) (up unless on (job, instance) syllecta_warning_rounds_total)
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Prometheus has no target for {{ $labels.node }} of {{ $labels.job }}, so the alerts about that node cannot fire."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-unreachable.md#prometheus-does-not-scrape-a-node
+
+      # An upgrade, its rollback and a change of settings are three restarts, so the rule needs five.
+      - alert: SyllectaCrashLoop
+        expr: changes(process_start_time_seconds[30m]) >= 5 and on (job, instance) last_over_time(syllecta_build_info[30m])
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} of {{ $labels.job }} keeps restarting. Its log says why."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-down.md#a-node-keeps-restarting
+
+      # This warning looks back five minutes. One bad moment leaves that window before the alert fires.
+      - alert: SyllectaRequestsFailing
+        expr: max without (code, severity) (syllecta_warnings{code="requests_failing", severity="error"}) > 0
+        for: 6m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) fails most requests to a route. syllecta doctor names the route and the error."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md
+
+      # The warning is no error if a single client may have caused the failures, while other tenants are served.
+      - alert: SyllectaRequestsFailing
+        expr: max without (code, severity) (syllecta_warnings{code="requests_failing", severity="warning"}) > 0
+        for: 6m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) fails most requests of one client. syllecta doctor names it."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md#only-one-tenant-is-affected
+
+      - alert: SyllectaKeyExpired
+        expr: max by (job) (syllecta_warnings{code="key_expired"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A client of {{ $labels.job }} still uses an API key that has expired. syllecta doctor names the key."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md#an-api-key-has-expired
 
       - alert: SyllectaStateDiffers
         expr: max by (job) (syllecta_warnings{code="state_differs"}) > 0
@@ -311,6 +359,14 @@ groups:
         annotations:
           summary: "{{ $labels.job }} has dead letters. Replay or ignore them."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
+
+      - alert: SyllectaSourceRefusing
+        expr: max by (job) (syllecta_warnings{code="source_refusing"}) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A source of {{ $labels.job }} rejects all webhooks. syllecta doctor names the source and the reason."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#rejected-webhooks
 
       # The warning decides whether to alert. The counter only adds the providers.
       - alert: SyllectaInvalidSignatures

@@ -651,3 +651,153 @@ tests:
             exp_annotations:
               summary: host1 exports no warnings, so most of its alerts cannot fire. Finish the upgrade.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/monitor.md#if-a-node-exports-no-warnings
+
+  - name: RequestsFailing pages, but not for one bad moment
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_warnings{job="bad", instance="host1", code="requests_failing", severity="error", node="node1"}', values: 1+0x40}
+      - {series: 'syllecta_warnings{job="good", instance="host1", code="requests_failing", severity="error", node="node1"}', values: 1+0x5 0+0x30}
+    alert_rule_test:
+      - {alertname: SyllectaRequestsFailing, eval_time: 5m, exp_alerts: []}
+      - alertname: SyllectaRequestsFailing
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: page, job: bad, instance: host1, node: node1}
+            exp_annotations:
+              summary: node1 (host1) fails most requests to a route. syllecta doctor names the route and the error.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md
+
+  - name: RequestsFailing is a ticket for one client
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_warnings{job="bad", instance="host1", code="requests_failing", severity="warning", node="node1"}', values: 1+0x40}
+      - {series: 'syllecta_warnings{job="bad", instance="host1", code="requests_failing", severity="error", node="node1"}', values: 0+0x40}
+    alert_rule_test:
+      - {alertname: SyllectaRequestsFailing, eval_time: 5m, exp_alerts: []}
+      - alertname: SyllectaRequestsFailing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
+            exp_annotations:
+              summary: node1 (host1) fails most requests of one client. syllecta doctor names it.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md#only-one-tenant-is-affected
+
+  - name: KeyExpired
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_warnings{job="bad", instance="host1", code="key_expired", severity="error"}', values: 1+0x40}
+      - {series: 'syllecta_warnings{job="bad", instance="host2", code="key_expired", severity="error"}', values: 1+0x40}
+      - {series: 'syllecta_warnings{job="good", instance="host1", code="key_expired", severity="error"}', values: 0+0x40}
+    alert_rule_test:
+      - {alertname: SyllectaKeyExpired, eval_time: 4m, exp_alerts: []}
+      - alertname: SyllectaKeyExpired
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad}
+            exp_annotations:
+              summary: A client of bad still uses an API key that has expired. syllecta doctor names the key.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md#an-api-key-has-expired
+
+  - name: SourceRefusing
+    interval: 1m
+    input_series:
+      - {series: 'syllecta_warnings{job="bad", instance="host1", code="source_refusing", severity="error"}', values: 1+0x40}
+      - {series: 'syllecta_warnings{job="bad", instance="host2", code="source_refusing", severity="error"}', values: 1+0x40}
+      - {series: 'syllecta_warnings{job="good", instance="host1", code="source_refusing", severity="error"}', values: 0+0x40}
+    alert_rule_test:
+      - {alertname: SyllectaSourceRefusing, eval_time: 4m, exp_alerts: []}
+      - alertname: SyllectaSourceRefusing
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad}
+            exp_annotations:
+              summary: A source of bad rejects all webhooks. syllecta doctor names the source and the reason.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#rejected-webhooks
+
+  - name: CrashLoop, but not an upgrade with its rollback and a change of settings, nor another program
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="bad", instance="host1"}', values: 0+60x7 420+0x40}
+      - {series: 'syllecta_build_info{job="bad", instance="host1"}', values: 1+0x47}
+      - {series: 'process_start_time_seconds{job="good", instance="host1"}', values: 0 60 120 180+0x44}
+      - {series: 'syllecta_build_info{job="good", instance="host1"}', values: 1+0x47}
+      - {series: 'process_start_time_seconds{job="syllecta-proxy", instance="host1"}', values: 0+60x47}
+    alert_rule_test:
+      - {alertname: SyllectaCrashLoop, eval_time: 4m, exp_alerts: []}
+      - alertname: SyllectaCrashLoop
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad, instance: host1}
+            exp_annotations:
+              summary: host1 of bad keeps restarting. Its log says why.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-down.md#a-node-keeps-restarting
+      - {alertname: SyllectaCrashLoop, eval_time: 40m, exp_alerts: []}
+
+  - name: NodeNotScraped, unless another alert explains the gap
+    interval: 1m
+    input_series:
+      - {series: 'up{job="bad", instance="host1"}', values: 1+0x40}
+      - {series: 'syllecta_warning_rounds_total{job="bad", instance="host1", node="node1"}', values: 1+12x40}
+      - {series: 'syllecta_warnings{job="bad", instance="host1", code="node_down", severity="error", node="node1"}', values: 0+0x40}
+      - {series: 'syllecta_warnings{job="bad", instance="host1", code="node_down", severity="error", node="node2"}', values: 0+0x40}
+      - {series: 'up{job="good", instance="host1"}', values: 1+0x40}
+      - {series: 'syllecta_warning_rounds_total{job="good", instance="host1", node="node1"}', values: 1+12x40}
+      - {series: 'syllecta_warnings{job="good", instance="host1", code="node_down", severity="error", node="node1"}', values: 0+0x40}
+      - {series: 'syllecta_warnings{job="good", instance="host1", code="node_down", severity="error", node="node2"}', values: 0+0x40}
+      - {series: 'up{job="good", instance="host2"}', values: 1+0x40}
+      - {series: 'syllecta_warning_rounds_total{job="good", instance="host2", node="node2"}', values: 1+12x40}
+      - {series: 'up{job="dead", instance="host1"}', values: 1+0x40}
+      - {series: 'syllecta_warning_rounds_total{job="dead", instance="host1", node="node1"}', values: 1+12x40}
+      - {series: 'syllecta_warnings{job="dead", instance="host1", code="node_down", severity="error", node="node1"}', values: 0+0x40}
+      - {series: 'syllecta_warnings{job="dead", instance="host1", code="node_down", severity="error", node="node2"}', values: 1+0x40}
+      - {series: 'up{job="unreachable", instance="host1"}', values: 1+0x40}
+      - {series: 'syllecta_warning_rounds_total{job="unreachable", instance="host1", node="node1"}', values: 1+12x40}
+      - {series: 'syllecta_warnings{job="unreachable", instance="host1", code="node_down", severity="error", node="node1"}', values: 0+0x40}
+      - {series: 'syllecta_warnings{job="unreachable", instance="host1", code="node_down", severity="error", node="node2"}', values: 0+0x40}
+      - {series: 'up{job="unreachable", instance="host2"}', values: 0+0x40}
+      - {series: 'up{job="upgrading", instance="host1"}', values: 1+0x40}
+      - {series: 'syllecta_warning_rounds_total{job="upgrading", instance="host1", node="node1"}', values: 1+12x40}
+      - {series: 'syllecta_warnings{job="upgrading", instance="host1", code="node_down", severity="error", node="node1"}', values: 0+0x40}
+      - {series: 'syllecta_warnings{job="upgrading", instance="host1", code="node_down", severity="error", node="node2"}', values: 0+0x40}
+      - {series: 'up{job="upgrading", instance="host2"}', values: 1+0x40}
+    alert_rule_test:
+      - {alertname: SyllectaNodeNotScraped, eval_time: 14m, exp_alerts: []}
+      - alertname: SyllectaNodeNotScraped
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad, node: node2}
+            exp_annotations:
+              summary: Prometheus has no target for node2 of bad, so the alerts about that node cannot fire.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-unreachable.md#prometheus-does-not-scrape-a-node
+
+  - name: NoLeader for a cluster that was never reached, but not for a stopped proxy
+    interval: 1m
+    input_series:
+      - {series: 'up{job="syllecta", instance="host1"}', values: 0+0x10 1+0x10}
+      - {series: 'up{job="syllecta", instance="host2"}', values: 0+0x21}
+      - {series: 'syllecta_raft_has_leader{job="syllecta", instance="host1"}', values: _x11 1+0x10}
+      - {series: 'up{job="syllecta-proxy", instance="host1"}', values: 0+0x21}
+    alert_rule_test:
+      - {alertname: SyllectaNoLeader, eval_time: 0m, exp_alerts: []}
+      - alertname: SyllectaNoLeader
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: page, job: syllecta}
+            exp_annotations:
+              summary: syllecta has no leader, or no node responds. Nothing can be written.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/majority-lost.md
+      - {alertname: SyllectaNoLeader, eval_time: 20m, exp_alerts: []}
+
+  - name: NoLeader lasts for more than a day
+    interval: 1m
+    input_series:
+      - {series: 'up{job="syllecta", instance="host1"}', values: 1 0+0x1500}
+      - {series: 'syllecta_build_info{job="syllecta", instance="host1"}', values: 1 stale}
+    alert_rule_test:
+      - alertname: SyllectaNoLeader
+        eval_time: 25h
+        exp_alerts:
+          - exp_labels: {severity: page, job: syllecta}
+            exp_annotations:
+              summary: syllecta has no leader, or no node responds. Nothing can be written.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/majority-lost.md

@@ -125,6 +125,7 @@ nav:
       - Erase personal data: ERASURE.md
   - Troubleshooting:
       - Find the right runbook: emergencies/README.md
+      - Requests fail: emergencies/requests-failing.md
       - A node is down: emergencies/node-down.md
       - A node is unreachable over HTTP: emergencies/node-unreachable.md
       - Replace a failed node: emergencies/replace-node.md

@@ -135,6 +135,13 @@ func (p *probe) responds() bool {
 	return ok && e.Status == http.StatusServiceUnavailable
 }
 
+// isBusy reports whether the node has rejected the request for the cluster's status as busy. A node without free connections
+// does that, although it still reports that it is ready.
+func (p *probe) isBusy() bool {
+	e, ok := errors.AsType[*client.Error](p.viewErr)
+	return ok && e.Code == "busy"
+}
+
 // node returns the member that has the probe's address, or nil.
 func (p *probe) node(v *types.Cluster) *types.Node {
 	if i := slices.IndexFunc(v.Nodes, func(n types.Node) bool { return n.NodeReport != nil && n.HTTPURL == p.url }); i >= 0 {
@@ -200,6 +207,8 @@ func diagnoseWithoutView(probes []probe) *diagnosis {
 	if d.has(codeTokenRefused) {
 		d.Summary = "The cluster refuses the admin token."
 		d.exit = cli.ExitNotAuthorised
+	} else if slices.ContainsFunc(probes, func(p probe) bool { return p.isBusy() }) {
+		d.Summary = "No node serves requests from this machine."
 	}
 	return d
 }
@@ -317,6 +326,10 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 			w.Text = " does not know this admin token"
 			w.Action = "compare it with the node's: --admin-token-file, SYLLECTA_ADMIN_TOKEN or SYLLECTA_ADMIN_TOKEN_FILE\n" +
 				"a node that cannot load a new token keeps the old one, and its log says why"
+		case p.isBusy():
+			w.Code = codeNotReady
+			w.Text = " rejects requests: " + p.viewErr.Error()
+			w.Action = "read the runbook with: syllecta manual emergencies/requests-failing.md"
 		case p.viewErr != nil, p.readyErr != nil && !explainedByNoLeader:
 			w.Code = codeNotReady
 			w.Text = " is not ready: " + cmp.Or(p.readyErr, p.viewErr).Error()

@@ -42,6 +42,7 @@ func TestDoctor(t *testing.T) {
 		}).URL
 	}
 	refusing := clitest.NewAdminAPI(t, map[string]string{"GET /readyz": "{}", "GET /v1/admin/cluster": clitest.Problem(403, "invalid_api_key")}).URL
+	busy := clitest.NewAdminAPI(t, map[string]string{"GET /readyz": "{}", "GET /v1/admin/cluster": clitest.Problem(503, "busy")}).URL
 	for _, c := range []struct {
 		server string
 		exit   int
@@ -59,6 +60,8 @@ func TestDoctor(t *testing.T) {
 		{closed + "," + node(ready, fine), cli.ExitFailure, "prod works. 3 of 3 voters healthy"},
 		{closed, cli.ExitUnreachable, "check that the node runs"},
 		{strings.Replace(behind, "http", "https", 1), cli.ExitUnreachable, "name it with http://"},
+		{busy, cli.ExitUnreachable, "No node serves requests from this machine."},
+		{busy + "," + node(ready, fine), cli.ExitFailure, "syllecta manual emergencies/requests-failing.md"},
 		{refusing, cli.ExitNotAuthorised, "does not know this admin token"},
 	} {
 		env := map[string]string{"SYLLECTA_SERVER": c.server, "SYLLECTA_ADMIN_TOKEN": clitest.Token}

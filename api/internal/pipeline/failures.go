@@ -1,0 +1,131 @@
+package pipeline
+
+import (
+	"cmp"
+	"net/http"
+	"strings"
+
+	"github.com/syllecta/syllecta/api/internal/failures"
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/cluster"
+)
+
+// This file decides which requests count toward the warning requests_failing. Only tenants' requests and webhooks do.
+// Probes, the admin's requests and requests with unknown credentials neither raise nor lower the share of failures.
+
+// AddFacts adds the recent failures of requests to f, the status that this node reports to the other nodes.
+func (s *Server) AddFacts(f *cluster.APIFacts) {
+	f.Requests.Failing, f.Requests.ServedTenants = s.failures.Sample(s.cfg.Now())
+	if n := s.Node(); n != nil {
+		f.Requests.ExpiredKeys = s.expiredKeys.pruneAndReport(s.DateMs(n))
+	}
+}
+
+// countResult counts a finished HTTP request.
+func (x *exchange) countResult() {
+	outcome := cmp.Or(x.leaderCode, x.outcome)
+	switch {
+	case x.route.Role == RolePublic, x.route.Role == RoleAdmin, x.route.Unwatched, x.route == x.s.unmatched:
+	case failures.IsFailure(outcome) && x.r.Context().Err() != nil: // the client may have caused the failure by leaving
+	case x.route.Role == RoleProvider:
+		x.countWebhook()
+	case x.overflow:
+		x.countOverflow()
+	default:
+		x.CountResult(x.route.meter, outcome)
+	}
+}
+
+// CountResult counts a tenant's request toward the warning about failing requests. The pipeline does that for each HTTP
+// request. Packages with handlers call it for other work, such as the operations of a batch.
+func (c *Caller) CountResult(m *Meter, outcome string) {
+	switch {
+	case c.principal.role != RoleTenant, outcome == outcomeCallerGone, c.isRetriedByFollower(outcome):
+	case !failures.IsFailure(outcome):
+		m.results.Served(c.principal.tenant.ID)
+	case c.cannotBeProvoked(outcome):
+		m.results.Failed(c.principal.tenant.ID, outcome, failures.Cluster)
+	default:
+		m.results.Failed(c.principal.tenant.ID, outcome, failures.Tenant)
+	}
+}
+
+// isRetriedByFollower reports whether a forwarded request has merely missed the leader. The follower then tries again, and
+// counts the final result.
+func (c *Caller) isRetriedByFollower(outcome string) bool {
+	return c.forwarded && outcome == problem.NoLeader.Code
+}
+
+// cannotBeProvoked reports whether a failure is certainly the cluster's, whatever the client has sent.
+func (c *Caller) cannotBeProvoked(code string) bool {
+	switch code {
+	case problem.NoLeader.Code:
+		return !c.ticketRefused
+	case problem.Busy.Code:
+		return c.nodeFull
+	default:
+		return code == problem.StorageFull.Code
+	}
+}
+
+// countWebhook counts a provider's request. Anybody can send one, so it counts only if it is addressed to an existing
+// source, and then only if the cluster has accepted or failed it. If the leader has responded to a follower with an error,
+// the leader does the counting, because only the leader knows whether the signature was right.
+func (x *exchange) countWebhook() {
+	code := x.outcome
+	accepted := x.status < http.StatusMultipleChoices && code != OutcomeHandshake
+	failed := failures.IsFailure(code) && !x.isRetriedByFollower(code)
+	if x.node == nil || !accepted && !failed {
+		return
+	}
+	tenant, verified := x.ingress().Recipient()
+	results := x.route.meter.results
+	switch {
+	case tenant == 0:
+	case !failed:
+		results.Served(tenant)
+	case x.cannotBeProvoked(code), code == problem.NoKEK.Code:
+		results.Failed(tenant, code, failures.Cluster)
+	case verified:
+		results.Failed(tenant, code, failures.Tenant)
+	case code == problem.Busy.Code, code == problem.NoLeader.Code:
+		// The sender has run into a limit on unknown clients, or its request did not survive forwarding.
+	default:
+		results.Failed(tenant, code, failures.Anybody)
+	}
+}
+
+// countOverflow counts a request on a connection beyond the limit, which was rejected before its authentication.
+func (x *exchange) countOverflow() {
+	if x.outcome != problem.Busy.Code {
+		return
+	}
+	if secret, present := bearer(x.r.Header); present {
+		x.countOverflowOf(x.route.meter, secret)
+		return
+	}
+	// A ticket cannot be verified without reading the body. So a redirected or forwarded request counts only if the node
+	// really has no connection left for anybody.
+	if x.nodeFull && strings.Contains(x.r.URL.RawQuery, ticketParameter+"=") {
+		x.route.meter.results.Failed(unknownShare, x.outcome, failures.Cluster)
+	}
+}
+
+// countOverflowOf counts a request that the connection limit has rejected, provided that its API key is valid.
+func (c *Caller) countOverflowOf(m *Meter, apiKey string) {
+	if c.node == nil {
+		return
+	}
+	dir := c.node.Directory()
+	key := dir.KeyByHash(c.s.hashKey(dir, apiKey))
+	if key != nil && c.admit(dir, key) == nil {
+		c.CountResult(m, problem.Busy.Code)
+	}
+}
+
+// CountRejection counts the failure of the latest call of Authenticate, if the connection limit has caused it.
+func (c *Conn) CountRejection(m *Meter, apiKey string) {
+	if c.overflow {
+		c.countOverflowOf(m, apiKey)
+	}
+}
