@@ -7,15 +7,26 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// TestUpgradeIsQuiet upgrades a cluster from 0.9.0, whose nodes export no warnings. Prometheus has the rules of both versions.
+// TestUpgradeIsQuiet upgrades a cluster from the last release, and from 0.9.0, whose nodes export no warnings. Prometheus has
+// the rules of both versions, and a client makes claims at every node.
 func TestUpgradeIsQuiet(t *testing.T) {
 	testcluster.Nightly(t)
 	begin(t)
-	old, err := testcluster.Release4d10f16.Build(t.TempDir())
+	for version, release := range map[string]testcluster.Release{"0.9.0": testcluster.Release4d10f16, "0.10.0": testcluster.Release92dbb9e} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			upgradeQuietly(t, release)
+		})
+	}
+}
+
+func upgradeQuietly(t *testing.T, from testcluster.Release) {
+	old, err := from.Build(t.TempDir())
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		testcluster.Missing(t, "%v", err)
 	}
@@ -29,13 +40,19 @@ func TestUpgradeIsQuiet(t *testing.T) {
 	must(t, c.Start(old, dir, nil))
 	targets := strings.Split(strings.ReplaceAll(c.Servers, "http://", ""), ",")
 	p := (&prometheus{extraRules: string(oldRules)}).watch(t, targets)
+	_, _, key, err := c.NewTenant(t.Context(), types.NewTenant{})
+	must(t, err)
+	for _, target := range targets {
+		keepClaiming(t, harness.NewClient("http://"+target, key).Following())
+	}
 
 	for i := range targets {
 		must(t, c.StopNode(i))
 		p.await(fmt.Sprintf("up{instance=%q} == 0", targets[i]))
 		must(t, c.StartNode(i, harness.Binary()))
 		must(t, c.WaitReady())
-		p.await(fmt.Sprintf("count(syllecta_warning_rounds_total > 1) == %d", i+1))
+		p.await(fmt.Sprintf(`syllecta_warnings{code="requests_failing", instance=%q}`, targets[i]))
+		p.await(fmt.Sprintf("syllecta_warning_rounds_total{instance=%q} > 1", targets[i]))
 		// Any alert that a mix of versions causes would fire during this wait. SyllectaWarningsMissing is rightly pending.
 		p.await(`absent(ALERTS{alertstate="pending", alertname!="SyllectaWarningsMissing", ` + ofTheProduct + "})")
 	}
