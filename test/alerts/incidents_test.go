@@ -24,24 +24,13 @@ import (
 // calm makes elections rare on a busy machine.
 const calm = "--raft-multiplier=5"
 
-// runDoctor runs `syllecta doctor` on the node's host. Outside a virtual network, the node's address may belong to another machine.
-func runDoctor(t *testing.T, n *harness.Node, args ...string) (output string, err error) {
-	cmd, both := harness.AdminVerb(t.Context(), n, append([]string{"doctor"}, args...)...)
-	if n.Host != nil {
-		err = n.Host.Do(cmd.Run)
-	} else {
-		err = cmd.Run()
-	}
-	return both.String(), err
-}
-
 // doctor returns the warnings with that code that `syllecta doctor` prints.
 func doctor(t *testing.T, n *harness.Node, code string) []types.Warning {
 	t.Helper()
 	var list types.WarningList
 	var output string
 	testcluster.Eventually(t, "doctor runs the check "+code, func() bool {
-		output, _ = runDoctor(t, n, "--json") // it exits with 1 if it has warnings
+		output, _ = harness.Command(t.Context(), n, "doctor", "--json") // it exits with 1 if it has warnings
 		list = types.WarningList{}
 		if json.NewDecoder(strings.NewReader(output)).Decode(&list) != nil {
 			return false

@@ -65,7 +65,7 @@ func wantCode(t *testing.T, a harness.Answer, want string) {
 // wantDoctorFails checks that doctor exits with an error, and does not begin by saying that the cluster works.
 func wantDoctorFails(t *testing.T, n *harness.Node) {
 	t.Helper()
-	output, err := runDoctor(t, n)
+	output, err := harness.Command(t.Context(), n, "doctor")
 	if err == nil {
 		t.Errorf("doctor exits with 0:\n%s", output)
 	}

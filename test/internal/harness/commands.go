@@ -11,7 +11,7 @@ import (
 )
 
 // AdminVerb prepares a `syllecta` command that talks to node n with the admin token. The returned buffer collects both
-// stdout and stderr.
+// stdout and stderr. If the node has a Host, start the command with Host.Do.
 func AdminVerb(ctx context.Context, n *Node, args ...string) (cmd *exec.Cmd, output *bytes.Buffer) {
 	output = new(bytes.Buffer)
 	cmd = exec.CommandContext(ctx, Binary(), args...)
@@ -21,10 +21,15 @@ func AdminVerb(ctx context.Context, n *Node, args ...string) (cmd *exec.Cmd, out
 	return cmd, output
 }
 
-// Command runs a command of the binary against a node, and returns its output.
+// Command runs a command of the binary against a node, and returns its output. For a node in a virtual network, the command
+// runs on the node's host, because outside that network the node's address may belong to a real machine.
 func Command(ctx context.Context, n *Node, args ...string) (output string, err error) {
 	cmd, both := AdminVerb(ctx, n, args...)
-	err = cmd.Run()
+	if n.Host != nil {
+		err = n.Host.Do(cmd.Run)
+	} else {
+		err = cmd.Run()
+	}
 	return both.String(), err
 }
 
