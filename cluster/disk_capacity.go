@@ -4,11 +4,9 @@ import (
 	"context"
 	"log/slog"
 	"runtime"
-	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/syllecta/syllecta/internal/ctxtime"
@@ -22,10 +20,6 @@ const (
 	// is collectEvery + collectPauses × the duration of the last run.
 	collectEvery  = time.Second
 	collectPauses = 10
-	// A leader transfers leadership once it has lacked disk space or memory for the duration transferAfter, provided that a
-	// majority has enough. transferEvery is the shortest time between two such attempts by one node.
-	transferAfter = time.Second
-	transferEvery = 30 * time.Second
 )
 
 // Room says whether a node has the disk space and the memory to store more. The zero value means that the node has both. So
@@ -62,7 +56,8 @@ func (s shortage) err() error {
 	return [...]error{nil, ErrStorageFull, ErrMemoryFull, errMemorySpent}[s]
 }
 
-// capacityWatch knows whether this node and a majority of the voters have disk and memory for new work.
+// capacityWatch knows whether this node and a majority of the voters have disk and memory for new work. On a leader
+// that is unfit for its role, it transfers leadership (leader_relief.go).
 type capacityWatch struct {
 	cfg         Config
 	log         *slog.Logger
@@ -72,10 +67,13 @@ type capacityWatch struct {
 	leadership  *leadership
 
 	// short holds a shortage: that of this node or that of the majority, whichever is worse. Only the method run writes it.
-	short           atomic.Int32
-	lastSpace       lastSpace
-	warned          bool      // low memory was logged; only the goroutine of capacityWatch.run uses this field
-	transferTriedAt time.Time // the last attempt to transfer leadership; only transferOnShortage uses this field
+	short     atomic.Int32
+	lastSpace lastSpace
+	warned    bool // low memory was logged; only the goroutine of capacityWatch.run uses this field
+
+	// Only the goroutine of transferWhenUnfit uses these two fields. They outlast a term.
+	transferTriedAt   time.Time // the last attempt to transfer leadership
+	leftForSlownessAt time.Time // when this node last gave up leadership because its disk was slow
 }
 
 func newCapacityWatch(l *leadership, disk *diskState) *capacityWatch {
@@ -188,63 +186,4 @@ func (w *capacityWatch) ofMajority() shortage {
 		}
 	}
 	return worst
-}
-
-// transferOnShortage runs on the leader until ctx ends. A leader that lacks disk space or memory refuses work that the other
-// voters could do, so it transfers leadership to one of them.
-func (w *capacityWatch) transferOnShortage(ctx context.Context) {
-	ticker := time.NewTicker(pingEvery)
-	defer ticker.Stop()
-	since := time.Now()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		to, ok := w.reliefCandidates()
-		if !ok {
-			since = time.Now()
-		}
-		if !ok || time.Since(since) < transferAfter || time.Since(w.transferTriedAt) < transferEvery {
-			continue
-		}
-		w.transferTriedAt = time.Now()
-		w.log.Warn("transferring leadership to a node with room", "shortOf", choose(w.own().MemoryFull, "memory", "disk"))
-		if err := w.leadership.askToLead(ctx, to...); err != nil && ctx.Err() == nil {
-			w.log.Warn("cannot transfer leadership", "error", err)
-		}
-	}
-}
-
-// reliefCandidates returns the voters that should lead instead of this node. ok is true if this node has a shortage, and a
-// majority of the voters is healthy and has ample disk space and memory.
-func (w *capacityWatch) reliefCandidates() (ample []raft.Server, ok bool) {
-	if w.own().shortage() == noShortage || w.clusterView.suspended.Load() || w.clusterView.draining.Load() {
-		return nil, false
-	}
-	voters := w.clusterView.voters()
-	for _, s := range voters {
-		h, known := w.peers.get(s.ID)
-		if !known || h.reply.Draining {
-			continue
-		}
-		if hasAmpleCapacity(&h.reply) && w.peers.nodeStatus(s).Healthy {
-			ample = append(ample, s)
-		}
-	}
-	majority := len(ample) > len(voters)/2
-	// Some nodes have no memory budget, such as those of an older release. As leader, such a node would keep accepting work
-	// although memory is full, until all nodes crash. So it must not become the leader.
-	if w.own().MemoryFull {
-		ample = slices.DeleteFunc(ample, func(s raft.Server) bool { return w.peers.nodeStatus(s).Room.Memory.Budget == 0 })
-	}
-	return ample, majority && len(ample) > 0
-}
-
-// hasAmpleCapacity reports whether a node has no shortage, and is also well away from one.
-func hasAmpleCapacity(r *PingReply) bool {
-	capacity := r.Facts.Room
-	floor := r.Facts.DiskFloor
-	return capacity.shortage() == noShortage && !capacity.Memory.Reaches(memoryAmplePercent) && r.DiskFree >= floor+floor/4
 }

@@ -3,7 +3,6 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"log/slog"
 	"sync"
 
 	"github.com/syllecta/syllecta/cluster/internal/propose"
@@ -100,16 +99,13 @@ func refusalOf(err error) (*Refusal, bool) {
 
 // failure receives the error after which this process must end.
 type failure struct {
-	log    *slog.Logger
 	once   sync.Once
 	errors chan error // delivers the first error only
 }
 
-func newFailure(log *slog.Logger) *failure { return &failure{log: log, errors: make(chan error, 1)} }
+func newFailure() *failure { return &failure{errors: make(chan error, 1)} }
 
+// report never blocks. It leaves logging to the receiver, because the log may be on the disk that hangs.
 func (f *failure) report(err error) {
-	f.once.Do(func() {
-		f.log.Error("this node must stop", "error", err)
-		f.errors <- err
-	})
+	f.once.Do(func() { f.errors <- err })
 }

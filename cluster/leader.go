@@ -117,12 +117,29 @@ func (l *leadership) leaderLoop(ctx context.Context, duties []func(context.Conte
 
 	var work tasks
 	defer work.close()
-	work.start(func() { l.proposer.Run(ctx, l.raft.Apply, l.state.stamp) })
+	work.start(func() { l.proposer.Run(ctx, l.apply, l.state.stamp) })
 	for _, duty := range duties {
 		work.start(func() { duty(ctx) })
 	}
 	l.leaderTicks(ctx)
 }
+
+// apply passes an entry to raft, unless this node has stepped down. Raft would reject the entry, too, but only after it has
+// saved the new term and its vote. On a slow disk, the queued calls would time out meanwhile, instead of going to the next
+// leader.
+func (l *leadership) apply(entry []byte, timeout time.Duration) raft.ApplyFuture {
+	if l.raft.State() != raft.Leader {
+		return notLeaderFuture{}
+	}
+	return l.raft.Apply(entry, timeout)
+}
+
+// notLeaderFuture is the result of an entry that raft has never seen.
+type notLeaderFuture struct{}
+
+func (notLeaderFuture) Error() error  { return raft.ErrNotLeader }
+func (notLeaderFuture) Index() uint64 { return 0 }
+func (notLeaderFuture) Response() any { return nil }
 
 // establishLeadership starts the term. If that fails, it tries to transfer the leadership to another node. It also keeps
 // trying to start the term, because the transfer may fail. It returns false if ctx ends first, or if this node cannot apply
@@ -438,13 +455,15 @@ func (l *leadership) warnOfHold() {
 // maxLastUsage limits the entries that a leader commits for its usage counts before it transfers leadership.
 const maxLastUsage = 64
 
-// flushUsage commits the usage counts before this node stops leading.
+// flushUsage commits the usage counts before this node stops leading. Under load, new counts arrive during each commit. So
+// it stops after UsageDelay, or a slow disk would hold up the transfer for maxLastUsage flushes.
 func (l *leadership) flushUsage(ctx context.Context) {
 	b := l.proposer.Usage
 	b.Hurry(true)
 	defer b.Hurry(false)
+	began := time.Now()
 	for range maxLastUsage {
-		if !b.Due(0) {
+		if !b.Due(0) || time.Since(began) >= propose.UsageDelay {
 			return
 		}
 		if _, _, err := l.proposer.Propose(ctx, nil); err != nil {

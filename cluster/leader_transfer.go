@@ -89,7 +89,7 @@ func (l *leadership) askToLead(ctx context.Context, candidates ...raft.Server) e
 	return nil
 }
 
-// awaitSuccessor returns the first candidate that applies a new entry within an election timeout. That shows that its
+// awaitSuccessor returns the first candidate that takes a new entry within an election timeout. That shows that its
 // connection, its disk and its state machine keep up.
 func (l *leadership) awaitSuccessor(ctx context.Context, candidates []raft.Server) (raft.Server, error) {
 	for len(candidates) > 0 {
@@ -100,22 +100,49 @@ func (l *leadership) awaitSuccessor(ctx context.Context, candidates []raft.Serve
 			defer cancel()
 			return l.firstVoter(ctx, candidates, l.hasWholeLog)
 		}
-		_, at, err := l.proposer.Propose(ctx, nil)
-		if errors.Is(err, ErrBusy) { // the full queue will produce a new entry anyway
-			at.Index = l.state.applied.get() + 1
-		} else if err != nil {
+		probe := l.commitProbe
+		if l.peers.flushes.anySlow() {
+			probe = l.appendProbe
+		}
+		keepsUp, err := probe(ctx)
+		if err != nil {
 			return raft.Server{}, err
 		}
-		// Followers learn of a commit with the next entry, so propose a second one. In a cluster without writes, they would
-		// otherwise wait up to 100 ms for raft's own message.
-		_, _, _ = l.proposer.Propose(ctx, nil)
 		began := time.Now()
-		to, err := l.firstVoter(ctx, candidates, func(r *PingReply) bool { return r.Applied >= at.Index })
+		to, err := l.firstVoter(ctx, candidates, keepsUp)
 		if err != nil || time.Since(began) < l.starvation.electionTimeout() {
 			return to, err
 		}
 	}
 	return raft.Server{}, errNoSuccessor
+}
+
+// commitProbe commits a new entry. A follower keeps up if it has applied that entry.
+func (l *leadership) commitProbe(ctx context.Context) (keepsUp func(*PingReply) bool, err error) {
+	_, at, err := l.proposer.Propose(ctx, nil)
+	if errors.Is(err, ErrBusy) { // the full queue will produce a new entry anyway
+		at.Index = l.state.applied.get() + 1
+	} else if err != nil {
+		return nil, err
+	}
+	// Followers learn of a commit with the next entry, so propose a second one. In a cluster without writes, they would
+	// otherwise wait up to 100 ms for raft's own message.
+	_, _, _ = l.proposer.Propose(ctx, nil)
+	return func(r *PingReply) bool { return r.Applied >= at.Index }, nil
+}
+
+// appendProbe replaces commitProbe on a leader whose disk is slow. Under load, commitProbe waits for up to four of the
+// leader's own flushes, which say nothing about the successor. appendProbe waits only until the log has a new entry. A
+// follower keeps up if it has stored that entry, and has applied what the leader had applied before.
+func (l *leadership) appendProbe(ctx context.Context) (keepsUp func(*PingReply) bool, err error) {
+	applied := l.state.applied.get()
+	last := l.raft.LastIndex()
+	// Any new entry will do, so the result does not matter. The proposal ends at the latest when the proposer is closed.
+	l.tasks.start(func() { _, _, _ = l.proposer.Propose(context.WithoutCancel(ctx), nil) })
+	if !pollUntil(ctx, func() bool { return l.raft.LastIndex() > last }) {
+		return nil, errors.New("the leader did not add an entry to its log in time")
+	}
+	return func(r *PingReply) bool { return r.Last > last && r.Applied >= applied }, nil
 }
 
 func (l *leadership) hasWholeLog(r *PingReply) bool { return r.Last >= l.raft.LastIndex() }
@@ -124,15 +151,20 @@ func (l *leadership) hasWholeLog(r *PingReply) bool { return r.Last >= l.raft.La
 // election. With a complete log, the successor can win. yieldTo takes no context, because a caller that gives up halfway
 // must not make the successor lose.
 func (l *leadership) yieldTo(to raft.Server, term uint64, ended func() bool) error {
+	defer l.proposer.Hold()()
+	// The entry in flight may wait for this node's slow disk. Queued writes wait for that entry with or without a transfer,
+	// so the election timeout starts only afterwards.
+	committing, cancel := context.WithTimeout(context.Background(), transferPatience)
+	defer cancel()
+	if !pollUntil(committing, func() bool { return l.proposer.Idle() || ended() }) {
+		return errors.New("the entry in flight was not committed in time")
+	}
+
 	ctx, cancel := context.WithTimeout(context.Background(), l.starvation.electionTimeout())
 	defer cancel()
-	defer l.proposer.Hold()()
 	// Catching up may use only two thirds of the time, because the election needs the rest.
 	catchingUp, cancel := context.WithTimeout(ctx, l.starvation.electionTimeout()*2/3)
 	defer cancel()
-	if !pollUntil(catchingUp, l.proposer.Idle) {
-		return errors.New("the entry in flight was not committed in time")
-	}
 	if _, err := l.firstVoter(catchingUp, []raft.Server{to}, l.hasWholeLog); err != nil {
 		return err
 	}

@@ -243,8 +243,9 @@ func (m *membership) TransferLeadership(ctx context.Context, id string) (leader 
 		candidates = []raft.Server{to}
 	}
 
+	term := m.raft.CurrentTerm()
 	if err = m.leadership.askToLead(ctx, candidates...); err == nil {
-		leader, err = m.awaitOtherLeader(ctx)
+		leader, err = m.awaitOtherLeader(ctx, term)
 	}
 	switch {
 	case errors.Is(err, errNoSuccessor) && id == "":
@@ -263,13 +264,14 @@ func (m *membership) TransferLeadership(ctx context.Context, id string) (leader 
 // otherLeaderPatience is how long a node that has stepped down in a transfer waits to hear from the next leader.
 const otherLeaderPatience = 8 * time.Second
 
-func (m *membership) awaitOtherLeader(ctx context.Context) (leader string, err error) {
+// awaitOtherLeader returns the node that leads after the given term, in which this node has led.
+func (m *membership) awaitOtherLeader(ctx context.Context, term uint64) (leader string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, otherLeaderPatience)
 	defer cancel()
 	var id raft.ServerID
 	other := func() bool { return id != "" && id != m.clusterView.self }
 	pollUntil(ctx, func() bool {
-		_, id = m.raft.LeaderWithID()
+		id = m.leaderAfter(term)
 		return other() || m.clusterView.IsLeader()
 	})
 	switch {
@@ -279,6 +281,20 @@ func (m *membership) awaitOtherLeader(ctx context.Context) (leader string, err e
 		return "", fmt.Errorf("%s was elected again", m.clusterView.self)
 	}
 	return "", fmt.Errorf("%s has stepped down, but has heard from no other leader", m.clusterView.self)
+}
+
+// leaderAfter returns the leader that follows the given term, or "" if none is known yet. Raft learns of that leader only
+// after it has saved the new term and its vote, which takes seconds on a slow disk. The peers' status needs no disk.
+func (m *membership) leaderAfter(term uint64) raft.ServerID {
+	if _, id := m.raft.LeaderWithID(); id != "" {
+		return id
+	}
+	for _, h := range m.peers.fresh() {
+		if h.reply.Leading && h.reply.Term > term {
+			return h.reply.ID
+		}
+	}
+	return ""
 }
 
 // candidate returns the voter with this id if it can lead now.

@@ -62,6 +62,7 @@ type peers struct {
 	snapshots   *snapshotStore
 	starvation  *starvation
 	disk        *diskState
+	flushes     *flushWatch
 	facts       *ownFacts
 	rates       *rates
 	ask         peerClient
@@ -284,6 +285,7 @@ func (p *peers) introduce() PingReply {
 		Facts:       p.facts.get(),
 	}
 	reply.Facts.Task = p.snapshots.files.Task()
+	reply.Facts.Flushes = p.flushes.report()
 	reply.Facts.ScrubDueMs = p.snapshots.erasures.dueMs(p.cfg.ScrubAfter)
 	reply.DiskFree, reply.DiskTotal = p.disk.now()
 	if ago, ok := p.clusterView.lastContact(); ok {

@@ -21,8 +21,8 @@ const (
 )
 
 // Facts are the status data that a node sends to its peers. Most fields are only shown to operators: the cluster's behaviour
-// depends only on Room, DiskFloor, WantedIndex and Standing. Times are Unix milliseconds by the node's wall clock, and 0
-// means that there is no such time.
+// depends only on Room, DiskFloor, Flushes, WantedIndex and Standing. Times are Unix milliseconds by the node's wall clock,
+// and 0 means that there is no such time.
 type Facts struct {
 	StartedAtMs int64
 	// LeaderSinceMs is when the node last became leader. LeaderGap is the time between its last contact with a leader and
@@ -37,6 +37,7 @@ type Facts struct {
 	// StoreP99 is the latency of writes to the log, and CommitP99 that of the node's commits as leader. Each is 0 with fewer
 	// than minObservations samples.
 	StoreP99, CommitP99 time.Duration
+	Flushes             flushReport
 	APIFacts
 	Room Room
 	// Task describes the node's progress in receiving, verifying or loading a snapshot or a backup. It is "" if the node is

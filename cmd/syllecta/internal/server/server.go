@@ -45,13 +45,12 @@ const (
 // Build says which binary runs.
 type Build struct{ Version, Commit string }
 
-// FatalError is the failure of a running node. Run logs the failure, and returns it without closing the node. So the caller
-// must end the process.
-type FatalError struct{ error }
-
-// Run runs a node until ctx ends or the node fails. The error of a node that was removed is [cluster.ErrRemoved].
-// If the shutdown takes too long, Run ends the process.
-func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) error {
+// Run runs a node until ctx ends or the node is removed. The error of a node that was removed is [cluster.ErrRemoved].
+//
+// If the running node fails, or its shutdown takes too long, Run does not return: it ends the process with exit code 1
+// within a second. The caller's deferred calls do not run then, so Run calls handOver, which gives the files that root has
+// created to the node's user. Run does not wait for a handOver that blocks.
+func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build, handOver func()) error {
 	files := new(reloads)
 	defer hangup.Handle(func() { files.run(log) })()
 
@@ -113,7 +112,8 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build) er
 		all["operator token"] = []byte(inUse.operator)
 		return all
 	}
-	return runNode(ctx, server, listener, locks, &s, budget, tokens)
+	exit := emergencyExit{log: log, handOver: handOver, exit: os.Exit}
+	return runNode(ctx, server, listener, locks, &s, budget, tokens, exit)
 }
 
 // prepare reads the files that the settings name, and returns the API. It starts nothing.
@@ -154,7 +154,7 @@ func serveClients(ctx context.Context, server *api.Server, listener, locks net.L
 // while the node still replays its log.
 func runNode(
 	ctx context.Context, server *api.Server, listener, locks net.Listener,
-	s *settings.Node, budget *memoryBudget, tokens *reloadedTokens,
+	s *settings.Node, budget *memoryBudget, tokens *reloadedTokens, exit emergencyExit,
 ) error {
 	config := s.Cluster
 	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
@@ -176,6 +176,8 @@ func runNode(
 		}
 		return fmt.Errorf("opening the node: %w", err)
 	}
+	removed, stopWatching := exit.onFailure(node.Fatal())
+	defer stopWatching()
 	if err := s.KeepHostName(); err != nil {
 		config.Logger.Warn("cannot save the host name", "error", err)
 	}
@@ -192,21 +194,17 @@ func runNode(
 	background.Go(func() { welcome(running, s, tokens, server, node, config.Logger) })
 
 	select {
-	case err := <-node.Fatal():
-		if errors.Is(err, cluster.ErrRemoved) {
-			return errors.Join(err, stop(server, node, stopServing, served))
-		}
-		// The process exits without closing the node. The failure is most likely that of a disk, so closing could hang, too.
-		config.Logger.Error("the node cannot go on", "error", err)
-		return FatalError{err}
+	case err := <-removed:
+		config.Logger.Error("this node must stop", "node", node.ID(), "error", err)
+		return errors.Join(err, stop(server, node, stopServing, served))
 	case err := <-served:
 		return errors.Join(fmt.Errorf("serving HTTP: %w", err), stopNode(node))
 	case <-ctx.Done():
 	}
 
+	exit.after(shutdownTimeout)
 	config.Logger.Info("stopping")
 	manager.stopping()
-	exitAfter(shutdownTimeout, config.Logger)
 	return stop(server, node, stopServing, served)
 }
 
@@ -228,14 +226,6 @@ func stopNode(node *cluster.Node) error {
 		return fmt.Errorf("closing the node: %w", err)
 	}
 	return nil
-}
-
-// exitAfter ends the process if the shutdown takes longer than limit.
-func exitAfter(limit time.Duration, log *slog.Logger) {
-	time.AfterFunc(limit, func() {
-		log.Error("shutdown takes too long; exiting now", "limitMs", limit.Milliseconds())
-		os.Exit(1)
-	})
 }
 
 // logStart logs the settings of the node. They contain no secrets, only the names of the files with them.

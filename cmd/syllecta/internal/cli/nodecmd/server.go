@@ -79,8 +79,10 @@ node its own addresses. To set up a cluster with TLS, use "syllecta cluster up".
 		if err != nil {
 			return cli.UsageErrorf("%w", err)
 		}
-		defer t.WatchOwners(s.Cluster.DataDir, s.Cluster.BackupDir, s.SecretsDir)()
-		return withOwnerHint(serve(cmd.Context(), t, s, build), s.Cluster.DataDir)
+		handOver := t.WatchOwners(s.Cluster.DataDir, s.Cluster.BackupDir, s.SecretsDir)
+		defer handOver()
+		err = serve(cmd.Context(), t, s, build, func() { handOver() })
+		return withOwnerHint(err, s.Cluster.DataDir)
 	})
 	return cmd
 }
@@ -92,8 +94,9 @@ func exitAtEOF(r io.Reader) {
 	os.Exit(cli.ExitFailure)
 }
 
-// serve runs a node until ctx ends or the node fails.
-func serve(ctx context.Context, t *cli.Terminal, s settings.Node, build server.Build) error {
+// serve runs a node until ctx ends or the node is removed. If the node fails, [server.Run] calls handOver and ends the
+// process.
+func serve(ctx context.Context, t *cli.Terminal, s settings.Node, build server.Build, handOver func()) error {
 	log, err := t.NewLogger(s.LogLevel, s.LogFormat)
 	if err != nil {
 		return err
@@ -117,12 +120,9 @@ func serve(ctx context.Context, t *cli.Terminal, s settings.Node, build server.B
 	if err := server.ReadTokens(&s, log); err != nil {
 		return err
 	}
-	err = server.Run(ctx, s, log, build)
-	switch {
-	case errors.Is(err, cluster.ErrRemoved):
+	err = server.Run(ctx, s, log, build, handOver)
+	if errors.Is(err, cluster.ErrRemoved) {
 		return cli.Fail(cli.ExitRemoved, err)
-	case errors.As(err, new(server.FatalError)):
-		return cli.FailSilently(cli.ExitFailure, err)
 	}
 	return err
 }

@@ -1,0 +1,114 @@
+package cluster
+
+import (
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// slowFlush is the duration above which a flush of the log counts as slow.
+	slowFlush = 100 * time.Millisecond
+	// recentFlushes is how many of the latest flushes show how fast a disk is. The window is a count and not a time,
+	// because a quiet cluster may flush only once an hour, and a single hiccup must not decide.
+	recentFlushes = 5
+	// slowDiskAfter is how long flushes must have been slow before the disk counts as slow.
+	slowDiskAfter = 5 * time.Second
+	// fasterBy is how many times as fast as a slow disk another disk must be to count as faster.
+	fasterBy = 10
+)
+
+// flushReport tells a node's peers how fast the node flushes its log. The zero value is no report. That is what a peer
+// receives from a node of 0.10.0 or older, and from a node that has flushed fewer than recentFlushes times.
+type flushReport struct {
+	Reported bool
+	Median   time.Duration // of the recent flushes
+	Age      time.Duration // the time since the last flush ended
+}
+
+// flush is one write to the log that has ended.
+type flush struct{ began, ended time.Time }
+
+func (f flush) took() time.Duration { return f.ended.Sub(f.began) }
+func (f flush) isSlow() bool        { return f.took() > slowFlush }
+
+// flushWatch knows how long this node's recent flushes of the log took. The zero value is ready for use. mu guards all
+// fields.
+type flushWatch struct {
+	mu     sync.Mutex
+	recent []flush // at most recentFlushes, oldest first
+	// slowSince is when the present period of slow flushes began, or zero. The period lasts while the median is slow, so
+	// an occasional fast flush of a throttled disk does not end it.
+	slowSince time.Time
+}
+
+// note records a flush that has just ended.
+func (w *flushWatch) note(took time.Duration) {
+	now := time.Now()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.recent) == recentFlushes {
+		w.recent = slices.Delete(w.recent, 0, 1)
+	}
+	w.recent = append(w.recent, flush{began: now.Add(-took), ended: now})
+	switch {
+	case w.median() <= slowFlush:
+		w.slowSince = time.Time{}
+	case w.slowSince.IsZero():
+		w.slowSince = w.recent[slices.IndexFunc(w.recent, flush.isSlow)].began
+	}
+}
+
+// median returns the median duration of the recent flushes, of which there must be at least one. The caller holds mu.
+func (w *flushWatch) median() time.Duration {
+	var buffer [recentFlushes]time.Duration
+	durations := buffer[:len(w.recent)]
+	for i, f := range w.recent {
+		durations[i] = f.took()
+	}
+	slices.Sort(durations)
+	return durations[len(durations)/2]
+}
+
+// anySlow reports whether one of the recent flushes was slow.
+func (w *flushWatch) anySlow() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.ContainsFunc(w.recent, flush.isSlow)
+}
+
+func (w *flushWatch) report() flushReport {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.recent) < recentFlushes {
+		return flushReport{}
+	}
+	return flushReport{Reported: true, Median: w.median(), Age: time.Since(w.recent[recentFlushes-1].ended)}
+}
+
+// slowDisk describes the recent flushes of a disk that is slow.
+type slowDisk struct {
+	median time.Duration
+	began  time.Time // when the first of the recent flushes began
+}
+
+// slowDisk reports whether the disk is slow: all recent flushes were slow, and the period of slow flushes spans at least
+// slowDiskAfter. The idle time after the last flush does not count, because it shows nothing about the disk.
+func (w *flushWatch) slowDisk() (slowDisk, bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	isFast := func(f flush) bool { return !f.isSlow() }
+	if len(w.recent) < recentFlushes || slices.ContainsFunc(w.recent, isFast) {
+		return slowDisk{}, false
+	}
+	lasted := w.recent[recentFlushes-1].ended.Sub(w.slowSince)
+	return slowDisk{median: w.median(), began: w.recent[0].began}, lasted >= slowDiskAfter
+}
+
+// isOutrunBy reports whether a peer's disk is much faster than the slow one. The peer must have flushed while the slow disk
+// made its recent flushes. An older report says nothing about the present: the peer's disk may have stalled since.
+func (d slowDisk) isOutrunBy(peer peerStatus) bool {
+	theirs := peer.reply.Facts.Flushes
+	fresh := theirs.Reported && peer.at.Add(-theirs.Age).After(d.began)
+	return fresh && theirs.Median*fasterBy <= d.median
+}
