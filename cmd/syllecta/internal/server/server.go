@@ -1,5 +1,6 @@
 // Package server wires the parts of a node together: the cluster, the HTTP API, the Redis-compatible endpoint, deliveries,
 // the memory budget and the reports to the service manager. Flags, the terminal and exit codes belong to the command.
+// The exception is a node that has failed or cannot stop: this package then ends the process itself (exit.go).
 package server
 
 import (
