@@ -16,14 +16,18 @@ const (
 	slowDiskAfter = 5 * time.Second
 	// fasterBy is how many times as fast as a slow disk another disk must be to count as faster.
 	fasterBy = 10
+	// reportLag allows for the age of a peer's status, when its flushes are compared with those of this node.
+	reportLag = 2 * pingEvery
 )
 
 // flushReport tells a node's peers how fast the node flushes its log. The zero value is no report. That is what a peer
 // receives from a node of 0.10.0 or older, and from a node that has flushed fewer than recentFlushes times.
 type flushReport struct {
 	Reported bool
-	Median   time.Duration // of the recent flushes
-	Age      time.Duration // the time since the last flush ended
+	// Mean is the mean duration of the recent flushes. Their median would hide a disk that has become very slow, because
+	// such a disk completes only one or two flushes while the leader makes up its mind.
+	Mean time.Duration
+	Age  time.Duration // the time since the last flush ended
 }
 
 // flush is one write to the log that has ended.
@@ -70,11 +74,14 @@ func (w *flushWatch) median() time.Duration {
 	return durations[len(durations)/2]
 }
 
-// anySlow reports whether one of the recent flushes was slow.
-func (w *flushWatch) anySlow() bool {
+// anySlow reports whether one of the recent flushes was slow. If so, it also returns when the last flush began.
+func (w *flushWatch) anySlow() (lastBegan time.Time, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.ContainsFunc(w.recent, flush.isSlow)
+	if !slices.ContainsFunc(w.recent, flush.isSlow) {
+		return time.Time{}, false
+	}
+	return w.recent[len(w.recent)-1].began, true
 }
 
 func (w *flushWatch) report() flushReport {
@@ -83,13 +90,17 @@ func (w *flushWatch) report() flushReport {
 	if len(w.recent) < recentFlushes {
 		return flushReport{}
 	}
-	return flushReport{Reported: true, Median: w.median(), Age: time.Since(w.recent[recentFlushes-1].ended)}
+	var sum time.Duration
+	for _, f := range w.recent {
+		sum += f.took()
+	}
+	return flushReport{Reported: true, Mean: sum / recentFlushes, Age: time.Since(w.recent[recentFlushes-1].ended)}
 }
 
 // slowDisk describes the recent flushes of a disk that is slow.
 type slowDisk struct {
-	median time.Duration
-	began  time.Time // when the first of the recent flushes began
+	median    time.Duration
+	lastBegan time.Time // when the last flush began
 }
 
 // slowDisk reports whether the disk is slow: all recent flushes were slow, and the period of slow flushes spans at least
@@ -101,14 +112,19 @@ func (w *flushWatch) slowDisk() (slowDisk, bool) {
 	if len(w.recent) < recentFlushes || slices.ContainsFunc(w.recent, isFast) {
 		return slowDisk{}, false
 	}
-	lasted := w.recent[recentFlushes-1].ended.Sub(w.slowSince)
-	return slowDisk{median: w.median(), began: w.recent[0].began}, lasted >= slowDiskAfter
+	last := w.recent[recentFlushes-1]
+	return slowDisk{median: w.median(), lastBegan: last.began}, last.ended.Sub(w.slowSince) >= slowDiskAfter
 }
 
-// isOutrunBy reports whether a peer's disk is much faster than the slow one. The peer must have flushed while the slow disk
-// made its recent flushes. An older report says nothing about the present: the peer's disk may have stalled since.
+// isOutrunBy reports whether a peer's disk is much faster than the slow one.
 func (d slowDisk) isOutrunBy(peer peerStatus) bool {
-	theirs := peer.reply.Facts.Flushes
-	fresh := theirs.Reported && peer.at.Add(-theirs.Age).After(d.began)
-	return fresh && theirs.Median*fasterBy <= d.median
+	return peer.flushedSince(d.lastBegan) && peer.reply.Facts.Flushes.Mean*fasterBy <= d.median
+}
+
+// flushedSince reports whether the peer has reported a flush that ended at about the given time, or later. A follower
+// flushes each entry together with its leader. If it has not, its report is outdated: its disk may have stalled since.
+func (h peerStatus) flushedSince(t time.Time) bool {
+	report := h.reply.Facts.Flushes
+	ended := h.at.Add(-report.Age)
+	return report.Reported && ended.After(t.Add(-reportLag))
 }

@@ -63,10 +63,14 @@
 // Three kinds of failure are fatal. The first is an error of the log or stable store, after which nobody knows whether the
 // write happened. The second is a call to a store that hangs, because it leaves a leader unable to commit. The third is an
 // entry that cannot be read, because no entry may be skipped. In all three cases the node reports the error through Fatal,
-// and its process must end.
+// and its process must end. The report waits for neither the log nor the disk, because either may be what hangs.
 //
 // A write that fails for lack of disk space is an exception, because it is known to have written nothing. The node then
 // releases the disk space that it has reserved for emergencies (disk_ballast.go), and repeats the write once.
+//
+// A slow disk is not fatal, but on the leader it delays every write. Each node therefore measures its flushes, and reports
+// them to its peers (disk_flushes.go). A leader transfers leadership if its disk is slow or full, or if its memory is full,
+// provided that a majority of the voters is better off (leader_relief.go).
 //
 // # Reporting
 //

@@ -16,10 +16,12 @@ import (
 // The node never uses the transfer of leadership that is built into raft (1.8.0), because that transfer refuses writes while
 // the successor catches up. Also, a second such transfer can block for ever, and leave a leader that sends heartbeats but
 // commits nothing (hashicorp/raft #696). This file implements its own transfer, in which writes continue while the successor
-// catches up. Writes then wait once, for at most one election timeout (Raft thesis, 3.10).
+// catches up. Writes then wait once, for the entry in flight and at most one election timeout (Raft thesis, 3.10).
 const (
 	// transferPatience is how long a successor may take to catch up. It then gets the same time again to call its election.
 	transferPatience = 5 * time.Second
+	// flushesPerVote is how often raft writes to the disk before it grants a vote: the new term, and the vote in two parts.
+	flushesPerVote = 3
 	// pollEvery is how often pollUntil checks its condition.
 	pollEvery = 5 * time.Millisecond
 )
@@ -101,7 +103,7 @@ func (l *leadership) awaitSuccessor(ctx context.Context, candidates []raft.Serve
 			return l.firstVoter(ctx, candidates, l.hasWholeLog)
 		}
 		probe := l.commitProbe
-		if l.peers.flushes.anySlow() {
+		if l.onlyOwnDiskIsSlow() {
 			probe = l.appendProbe
 		}
 		keepsUp, err := probe(ctx)
@@ -115,6 +117,23 @@ func (l *leadership) awaitSuccessor(ctx context.Context, candidates []raft.Serve
 		}
 	}
 	return raft.Server{}, errNoSuccessor
+}
+
+// onlyOwnDiskIsSlow reports whether this node has had a slow flush lately, while the other voters can elect a leader without
+// its vote. A transfer then makes allowance for this node's flushes. Otherwise it does not, because the election would need a
+// vote that comes too late, and a slow leader is better than none. A voter that reports no flushes counts as fast.
+func (l *leadership) onlyOwnDiskIsSlow() bool {
+	lastBegan, slow := l.peers.flushes.anySlow()
+	if !slow {
+		return false
+	}
+	votesLate := func(h peerStatus) bool {
+		report := h.reply.Facts.Flushes
+		stalled := report.Reported && !h.flushedSince(lastBegan)
+		return stalled || flushesPerVote*report.Mean > l.starvation.electionTimeout()
+	}
+	prompt := slices.DeleteFunc(l.peers.fresh(), votesLate)
+	return len(prompt) > len(l.clusterView.voters())/2
 }
 
 // commitProbe commits a new entry. A follower keeps up if it has applied that entry.
@@ -152,12 +171,12 @@ func (l *leadership) hasWholeLog(r *PingReply) bool { return r.Last >= l.raft.La
 // must not make the successor lose.
 func (l *leadership) yieldTo(to raft.Server, term uint64, ended func() bool) error {
 	defer l.proposer.Hold()()
-	// The entry in flight may wait for this node's slow disk. Queued writes wait for that entry with or without a transfer,
-	// so the election timeout starts only afterwards.
-	committing, cancel := context.WithTimeout(context.Background(), transferPatience)
-	defer cancel()
-	if !pollUntil(committing, func() bool { return l.proposer.Idle() || ended() }) {
-		return errors.New("the entry in flight was not committed in time")
+	if l.onlyOwnDiskIsSlow() {
+		// The entry in flight waits for this node's disk. Queued writes wait for that entry with or without a transfer, so
+		// the election timeout starts only afterwards.
+		flushing, cancel := context.WithTimeout(context.Background(), transferPatience)
+		defer cancel()
+		pollUntil(flushing, func() bool { return l.proposer.Idle() || ended() })
 	}
 
 	ctx, cancel := context.WithTimeout(context.Background(), l.starvation.electionTimeout())
@@ -165,6 +184,9 @@ func (l *leadership) yieldTo(to raft.Server, term uint64, ended func() bool) err
 	// Catching up may use only two thirds of the time, because the election needs the rest.
 	catchingUp, cancel := context.WithTimeout(ctx, l.starvation.electionTimeout()*2/3)
 	defer cancel()
+	if !pollUntil(catchingUp, l.proposer.Idle) {
+		return errors.New("the entry in flight was not committed in time")
+	}
 	if _, err := l.firstVoter(catchingUp, []raft.Server{to}, l.hasWholeLog); err != nil {
 		return err
 	}

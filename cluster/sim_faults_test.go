@@ -69,6 +69,7 @@ func runRandomFaults(t *testing.T, seed uint64, history *simHistory) *simJournal
 	faults := &simFaults{simCluster: c, history: history}
 	faults.run(time.Duration(*simTimeFlag) * time.Second)
 	faults.checkProgress()
+	faults.breakOneForGood()
 	stop()
 	clients.Wait()
 	c.checkAgreement()

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -229,6 +230,8 @@ type simEnd struct {
 	closed    chan struct{}
 	closing   sync.Once
 	service   *peerService // set before it is attached
+	// reportsNoFlushes removes the field that release 0.10.0 lacks from the replies to pings.
+	reportsNoFlushes atomic.Bool
 
 	mu        sync.Mutex
 	heartbeat func(raft.RPC)
@@ -314,6 +317,9 @@ func (e *simEnd) serve(method string, request any) (any, error) {
 		var reply PingReply
 		err := e.service.Ping(request.(PingRequest), &reply)
 		reply.TicketKey, reply.Digests = bytes.Clone(reply.TicketKey), slices.Clone(reply.Digests)
+		if e.reportsNoFlushes.Load() {
+			reply.Facts.Flushes = flushReport{}
+		}
 		return reply, err
 	}
 	return nil, fmt.Errorf("no method %s", method)
