@@ -3,7 +3,9 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 )
@@ -101,11 +103,19 @@ func refusalOf(err error) (*Refusal, bool) {
 type failure struct {
 	once   sync.Once
 	errors chan error // delivers the first error only
+	// startLog is set while the node starts. Nobody receives from errors yet, and the start may hang in the call that has failed.
+	startLog atomic.Pointer[slog.Logger]
 }
 
 func newFailure() *failure { return &failure{errors: make(chan error, 1)} }
 
-// report never blocks. It leaves logging to the receiver, because the log may be on the disk that hangs.
+// report does not block once the node has started. It then leaves logging to the receiver, because the log may be on the disk
+// that hangs.
 func (f *failure) report(err error) {
-	f.once.Do(func() { f.errors <- err })
+	f.once.Do(func() {
+		f.errors <- err
+		if log := f.startLog.Load(); log != nil {
+			log.Error("the node cannot start", "error", err)
+		}
+	})
 }
