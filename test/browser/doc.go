@@ -2,8 +2,8 @@
 // depend on chromedp.
 //
 //	npm --prefix test/browser ci              # axe-core
-//	go -C test/browser test
-//	go -C test/browser test -shots=/tmp/shots # and a screenshot of each page
+//	go -C test/browser test -run .
+//	go -C test/browser test -run . -shots=/tmp/shots # and a screenshot of each page
 //
 // This command replaces the screenshots of the manual:
 //

@@ -51,6 +51,7 @@ func (b *tab) show(v view) {
 
 // TestEveryPage finds no violation of accessibility rules, no message in the console and no sideways scrolling.
 func TestEveryPage(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	axe, err := os.ReadFile("node_modules/axe-core/axe.min.js")
 	if err != nil {
