@@ -275,8 +275,7 @@ func TestOutvotedNodeStops(t *testing.T) {
 	}
 	select {
 	case err := <-damaged.Fatal():
-		at := fmt.Sprint("log index ", checkpointEvery)
-		for _, w := range []string{"differs from the majority's", at, "empty its data directory"} {
+		for _, w := range []string{"differs from the majority's at log index", "move its data directory aside"} {
 			if !strings.Contains(err.Error(), w) {
 				t.Errorf("%q does not say %q", err, w)
 			}

@@ -184,8 +184,30 @@ func (s *State) view(id fsm.RecordID) (v fsm.View, at Receipt, err error) {
 
 // checkpoints returns the digests (hashes of the state) to compare with those of other nodes.
 func (s *State) checkpoints() (all []digestCheckpoint) {
-	s.readUnlessDropped(func(*fsm.Machine) { all = slices.Clone(s.digests.checkpoints) })
+	s.readUnlessDropped(func(m *fsm.Machine) {
+		all = slices.Clone(s.digests.checkpoints)
+		if s.isCommitted(m) {
+			all = withPresent(all, digestCheckpoint{m.Index(), m.Digest()})
+		}
+	})
 	return all
+}
+
+// isCommitted reports whether m is known to be the state that the cluster has committed at m's index. Any other state may
+// differ from a healthy node's, so comparing it would raise a false alarm. The caller holds mu.
+func (s *State) isCommitted(m *fsm.Machine) bool {
+	switch {
+	case s.failed.Load():
+		return false // the last entry may be half applied
+	case m.Index() > s.digests.from:
+		return true // raft applies only committed entries
+	case s.uncommitted != nil:
+		return false // the cluster may continue without this restored backup
+	default:
+		// The state is that of a snapshot. A recovery turns a whole log into a snapshot, including entries that were never
+		// committed. So two nodes that were recovered together may differ until one of them leads.
+		return m.Index() > 0 && s.staleness.caughtUp(s.applied.get())
+	}
 }
 
 // Clock returns the cluster's time. known is false until this node leads or has heard from a leader.

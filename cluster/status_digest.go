@@ -11,6 +11,9 @@ import (
 // a multiple of checkpointEvery. That is rare enough to cost nothing, and frequent enough to soon detect a node whose state
 // differs. A node remembers the digests of its last maxCheckpoints checkpoints, so that it can still compare with a node
 // that is a little behind.
+//
+// A quiet cluster may take days to reach the next checkpoint, but its nodes rest at the same index. So nodes also compare
+// the digests at their present index.
 const (
 	checkpointEvery = 256
 	maxCheckpoints  = 16
@@ -38,6 +41,17 @@ func (l *digestLog) before(index, digest uint64) {
 		l.checkpoints = slices.Delete(l.checkpoints, 0, 1)
 	}
 	l.checkpoints = append(l.checkpoints, digestCheckpoint{at, digest})
+}
+
+// withPresent appends the digest at a node's present index to its checkpoints.
+//
+// No index may appear twice, because outvoted counts each entry as a vote. That also holds for older releases, which get the
+// same list. They have only checkpoints of their own, so they ignore the present digest unless its index is a checkpoint.
+func withPresent(checkpoints []digestCheckpoint, present digestCheckpoint) []digestCheckpoint {
+	if slices.ContainsFunc(checkpoints, func(c digestCheckpoint) bool { return c.Index == present.Index }) {
+		return checkpoints
+	}
+	return append(checkpoints, present)
 }
 
 // outvoted returns an index at which a majority of the voters agree with each other and differ from this node.
@@ -107,8 +121,9 @@ func (p *peers) checkState() {
 	c := p.compareStates()
 	if c.outvoted {
 		p.failure.report(fmt.Errorf("this node's state differs from the majority's at log index %d: its memory or disk is damaged, or "+
-			"two leaders of one term wrote different entries to the log; empty its data directory and let it join again "+
-			"under a new node id", c.index))
+			"two leaders of one term wrote different entries to the log, for example after disks were rolled back. This node may "+
+			"have the newest data, so move its data directory aside and keep it. Then let the node join again under a new node id",
+			c.index))
 	}
 	if before := p.differsFrom.Swap(string(c.differsFrom)); c.differsFrom != "" && before != string(c.differsFrom) {
 		p.log.Error("the states of two nodes differ; the damaged one stops when a majority of the voters answers and tells which "+

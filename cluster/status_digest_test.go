@@ -66,3 +66,12 @@ func TestOutvoted(t *testing.T) {
 		}
 	}
 }
+
+// TestOnePeerHasOneVote covers a node that has stopped at the entry after a checkpoint, so its present index is that checkpoint.
+func TestOnePeerHasOneVote(t *testing.T) {
+	t.Parallel()
+	damaged := withPresent([]digestCheckpoint{{256, 2}}, digestCheckpoint{256, 2})
+	if index, ok := outvoted([]digestCheckpoint{{256, 1}}, [][]digestCheckpoint{damaged}, 3); ok {
+		t.Errorf("one of three voters outvotes another at index %d", index)
+	}
+}
