@@ -40,8 +40,8 @@ const (
 // join starts gossip, if it is configured, and then joins or bootstraps a cluster.
 func (m *membership) join(ctx context.Context) error {
 	if m.handshake.binding.clusterID() == "" && m.clusterView.hasState() {
-		return fmt.Errorf("%s is missing beside an existing log: restore the file, or empty the data directory and let the "+
-			"node join again", clusterFile)
+		return fmt.Errorf("%s is missing beside an existing log: if the file was only moved, put it back; otherwise move the "+
+			"data directory aside, and let the node join again under a new id", clusterFile)
 	}
 	if m.cfg.GossipAddr != "" {
 		if err := m.gossip.start(m.gossipLabel()); err != nil {

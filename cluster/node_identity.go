@@ -81,7 +81,8 @@ func readIdentity(dir, name string, pattern *regexp.Regexp, later ...string) (st
 	}
 	for _, made := range later {
 		if _, err := os.Stat(filepath.Join(dir, made)); err == nil {
-			return "", fmt.Errorf("%s is missing beside an existing log: restore it, the node must not change it", path)
+			return "", fmt.Errorf("%s is missing beside an existing log: if the file was only moved, put it back; otherwise "+
+				"move the data directory aside, and give the node a new id", path)
 		}
 	}
 	return "", nil

@@ -107,8 +107,8 @@ func openWALMeta(dir string, readOnly bool, retrier *spaceRetrier) (m *walMeta, 
 	}()
 	defer RefuseDamage(&err)()
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.New("it is missing: without it the node has lost its votes and must not continue; restore " +
-			"it, or empty the data directory and give the node a new id")
+		return nil, errors.New("it is missing: without it the node has lost its votes and must not continue; if the file was " +
+			"only moved, put it back, but never an older copy; otherwise move the data directory aside, and give the node a new id")
 	}
 	if err := walkBolt(path, func(_, _ []byte) error { return nil }); err != nil {
 		return nil, err

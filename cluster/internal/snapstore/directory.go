@@ -209,8 +209,12 @@ func Scratch(dir string) (string, error) {
 	return path, err
 }
 
+// damageAdvice is the operator's next step after damage to a snapshot. An earlier copy of the data directory is no remedy,
+// because the node would forget votes and writes that it has acknowledged.
+const damageAdvice = "check the disk. While a majority of the other nodes is healthy, move this node's data directory aside and " +
+	"let the node join again under a new node id. A cluster of one node needs its latest backup"
+
 // Damaged wraps the error of a damaged snapshot with advice for the operator.
 func Damaged(path string, err error) error {
-	return fmt.Errorf("snapshot %s is damaged and was not applied: %w; restore the directory from a copy, or empty this "+
-		"node's data directory and let it join again under a new node id", path, err)
+	return fmt.Errorf("snapshot %s is damaged and was not applied: %w; %s", path, err, damageAdvice)
 }

@@ -253,8 +253,6 @@ func (s *Snapshot) noteDamage(err error) {
 	}
 	if errors.Is(err, snapshot.ErrCorrupt) || errors.Is(err, snapshot.ErrTruncated) || errors.Is(err, os.ErrNotExist) ||
 		errors.Is(err, syscall.EIO) {
-		s.store.Damage(fmt.Errorf("snapshot %s is damaged: %w; check the disk. While a majority of the other nodes is healthy, "+
-			"empty this node's data directory and let it join again under a new node id. "+
-			"A cluster of one node needs its latest backup", s.path, err))
+		s.store.Damage(fmt.Errorf("snapshot %s is damaged: %w; %s", s.path, err, damageAdvice))
 	}
 }

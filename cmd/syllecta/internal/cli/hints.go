@@ -23,7 +23,7 @@ var nextSteps = map[string]string{
 	"unknown_node":     "list the members with: syllecta cluster status",
 	"unreachable":      "check that it runs and that the address is right, then try again",
 	"other_cluster":    "to let it join this one, stop it and empty its data directory",
-	"different_disk":   "restore its old data directory, or remove the member and join with a new id",
+	"different_disk":   "mount the disk that it last used, or remove the member and join with a new id",
 	"no_vote":          "make it a voter first: syllecta cluster promote NODE",
 	"not_caught_up":    "follow it with: syllecta cluster status --watch",
 	"change_pending":   "look at it with: syllecta cluster status, and try again in a moment",
