@@ -7,9 +7,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // falsify changes a node's digest and keeps its index, as if it had applied another entry than its peers.
@@ -216,5 +218,28 @@ func TestSimHealthyNodesReportTheSameDigests(t *testing.T) {
 		if seen := stop(); seen < 100 {
 			t.Errorf("the nodes have reported digests at %d indexes, want at least 100", seen)
 		}
+	})
+}
+
+func TestSimDigestsAgreeWhileTheFeatureLevelRises(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newSimCluster(t, 3, 1)
+		last := c.nodes[2]
+		last.limit = 1
+		c.form()
+		stop := c.watchDigests()
+		defer stop()
+		c.fill("low level", 10)
+
+		c.stop(last)
+		last.limit = 0
+		c.restart(last)
+		c.eventually(time.Minute, "rise of the feature level", func() bool {
+			return last.process.Load().Directory().FeatureLevel == fsm.FeatureLevel
+		})
+		c.fill("high level", 10)
+		c.checkAgreement()
 	})
 }

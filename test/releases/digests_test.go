@@ -1,0 +1,44 @@
+package releases
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// TestDigestsBesideTheLastRelease lets a mixed cluster rest at each index around a checkpoint, and after restores. Today's nodes
+// then report their present digest, which must alarm neither them nor the release's node.
+func TestDigestsBesideTheLastRelease(t *testing.T) {
+	if !*earlier {
+		t.Skip("it is slow, so only the long stage runs it: add -earlier")
+	}
+	t.Parallel()
+	const checkpoint = 256
+	release := upgradable[len(upgradable)-1]
+	c := startCluster(t, release, newKEK(t, release))
+	for place := range 2 {
+		must(t, c.StopNode(place))
+		must(t, c.StartNode(place, today.binary(t)))
+		must(t, c.WaitReady())
+	}
+	rest := func() {
+		c.wantSameState(t)
+		time.Sleep(time.Second) // an alarm needs a round of pings, which no status shows
+		c.wantSameState(t)
+	}
+	backup := filepath.Join(t.TempDir(), "backup")
+	c.cli(t, release, "snapshot", "save", backup)
+
+	for n := 0; c.applied(t, 0) <= checkpoint; n++ {
+		c.ok(t, "POST /v1/admin/tenants", admin, object{"slug": fmt.Sprint("tenant-", n)})
+		if c.applied(t, 0) >= checkpoint-2 {
+			rest()
+		}
+	}
+	for _, leader := range []int{0, 2} {
+		c.lead(t, leader)
+		c.cli(t, release, "snapshot", "restore", backup, "--yes")
+		rest()
+	}
+}
