@@ -9,16 +9,22 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// TestMachinesNodesWithBundles adds, joins, removes and replaces nodes of a cluster that has never seen `cluster up`.
-func TestMachinesNodesWithBundles(t *testing.T) {
-	testcluster.Nightly(t)
-	s := newSite(t, "node1", "node2", "node3", "node4", "node5")
-	s.install(currentPackage, "node1", "node2", "node3", "node4", "node5")
+// startClusterFromBundles makes three machines with the package a cluster, which has the tenant shop and a result.
+func (s *site) startClusterFromBundles() {
+	s.t.Helper()
 	s.sh(operator, `syllecta cluster bundle node1 node2 node3
 		for node in node1 node2 node3; do ssh $node sudo syllecta install - < tls/$node.tar; done`)
 	s.awaitVoters(3)
 	s.createShop()
 	s.saveResults(1)
+}
+
+// TestMachinesNodesWithBundles adds, joins, removes and replaces nodes of a cluster that has never seen `cluster up`.
+func TestMachinesNodesWithBundles(t *testing.T) {
+	testcluster.Nightly(t)
+	s := newSite(t, "node1", "node2", "node3", "node4", "node5")
+	s.install(currentPackage, "node1", "node2", "node3", "node4", "node5")
+	s.startClusterFromBundles()
 
 	page := openTask(s, "nodes-with-bundles.md")
 	page.runUntil("Replace a failed node")
@@ -38,4 +44,57 @@ func TestMachinesNodesWithBundles(t *testing.T) {
 	page.blocks[len(page.blocks)-1].output = "node3c …\n3 of 3 voters healthy…"
 	page.run()
 	s.wantResult()
+}
+
+// TestMachinesLossesWithBundles follows "Majority lost" and "All nodes lost" in a cluster that has no cluster.toml, and in which
+// a node was replaced.
+func TestMachinesLossesWithBundles(t *testing.T) {
+	testcluster.Nightly(t)
+	s := newSite(t, threeMachines...)
+	s.install(currentPackage, threeMachines...)
+	s.startClusterFromBundles()
+	s.onEach(threeMachines, "sed -i /^bootstrap_expect/d "+siteSettings) // as the install page says
+	s.replaceThirdWithBundle()
+	s.refuses(operator, "syllecta cluster up --replace node2,node3", `use "syllecta cluster bundle"`)
+
+	t.Log("the majority is lost: node2 has no data directory, and node3b has outdated data")
+	s.awaitApplied()
+	s.kill("node2", "node3")
+	majority := s.emergency("majority-lost", `node3b?`).without("Rejoin with `cluster up`")
+	majority.runUntil("Recover a survivor")
+	s.kill("node2", "node3")
+	s.sh("node2", "rm -r /var/lib/syllecta")
+	majority.run()
+	s.wantResult()
+
+	t.Log("all disks are lost, and the nodes have restarted without their data")
+	s.saveBackup()
+	s.kill(threeMachines...)
+	s.onEach(threeMachines, "rm -r /var/lib/syllecta; systemctl start --no-block syllecta")
+	for _, machine := range threeMachines {
+		s.await(machine, "test -e /var/lib/syllecta/node-id")
+	}
+	s.emergency("all-nodes-lost").without("Rebuild with `cluster up`").run()
+	s.wantResult()
+	s.onEach(threeMachines, "test -z \"$(grep ^bootstrap "+siteSettings+")\"")
+
+	t.Log("a node is replaced again, and then all machines are lost")
+	s.replaceThirdWithBundle()
+	s.add(threeMachines...)
+	s.install(currentPackage, threeMachines...)
+	allLost := s.emergency("all-nodes-lost").without("Rebuild with `cluster up`")
+	allLost.runUntil("Rebuild with bundles")
+	allLost.blocks = allLost.blocks[1:] // the first block is for machines that are reused
+	allLost.run()
+	s.wantResult()
+}
+
+// replaceThirdWithBundle follows the page for bundles to replace node3 by node3b.
+func (s *site) replaceThirdWithBundle() {
+	s.t.Helper()
+	s.kill("node3")
+	page := openTask(s, "nodes-with-bundles.md")
+	first := slices.IndexFunc(page.blocks, func(b pageBlock) bool { return b.heading == "Replace a failed node" })
+	page.blocks = page.blocks[first:]
+	page.run()
 }

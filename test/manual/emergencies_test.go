@@ -50,7 +50,7 @@ func TestEmergencyAllNodesLost(t *testing.T) {
 		s.await(machine, "systemctl show -P StatusText syllecta | grep 'check that its disk is mounted'")
 	}
 	s.refuses(operator, "syllecta cluster up", "mount the disks")
-	s.emergency("all-nodes-lost").run()
+	s.emergency("all-nodes-lost").without("Rebuild with bundles").run()
 	s.wantResult()
 	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
 }
@@ -67,7 +67,7 @@ func TestEmergencyAllMachinesLost(t *testing.T) {
 	s.add(threeMachines...)
 	s.powerOff("node4")
 	s.refuses(operator, upWithPackage+threeLogins, "add --bootstrap")
-	s.emergency("all-nodes-lost").putIn("--bootstrap", "--bootstrap --remove node4").run()
+	s.emergency("all-nodes-lost").without("Rebuild with bundles").putIn("--bootstrap", "--bootstrap --remove node4").run()
 	s.wantResult()
 	s.onEach(threeMachines, `grep 'default_ttl_seconds = "7d"' `+siteSettings+`; grep default /etc/syllecta/aws-credentials
 		grep -z AWS_SHARED_CREDENTIALS_FILE=/etc/syllecta/aws-credentials /proc/$(systemctl show -P MainPID syllecta)/environ`)

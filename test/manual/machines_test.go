@@ -111,7 +111,7 @@ func loseMajority(s *site) {
 	s.t.Helper()
 	s.awaitApplied()
 	s.kill("node2", "node3")
-	p := s.emergency("majority-lost")
+	p := s.emergency("majority-lost").without("Rejoin with bundles")
 	p.runUntil("Recover a survivor")
 	s.kill("node2", "node3")
 	p.run()

@@ -62,6 +62,17 @@ func (p *manualPage) putIn(example, value string) *manualPage {
 	return p
 }
 
+// without leaves out the blocks under a heading, where the page offers its reader alternatives.
+func (p *manualPage) without(heading string) *manualPage {
+	p.site.t.Helper()
+	isUnderHeading := func(b pageBlock) bool { return b.heading == heading }
+	if !slices.ContainsFunc(p.blocks, isUnderHeading) {
+		p.site.t.Fatalf("%s has no commands left under %q", p.name, heading)
+	}
+	p.blocks = slices.DeleteFunc(p.blocks, isUnderHeading)
+	return p
+}
+
 // run runs all blocks that are left.
 func (p *manualPage) run() {
 	p.site.t.Helper()

@@ -141,6 +141,7 @@ func readPackage(path string) ([]byte, error) {
 
 func newClusterBundle(t *cli.Terminal) *cobra.Command {
 	var f bundleFlags
+	var bootstrap bool
 	cmd := &cobra.Command{
 		Use:   "bundle MACHINE …",
 		Short: "Create an installation bundle for each node",
@@ -151,11 +152,15 @@ steps for you over SSH.
 
 Specify each MACHINE as [ID=]HOST, as for "syllecta cluster up". On every run, list all machines and
 pass the same --followers. The machines that you list the first time form the cluster, and machines
-that you add later join it. Running the same command again does not change any files.`,
+that you add later join it. Running the same command again does not change any files.
+
+If all nodes have lost their data, add --bootstrap. The listed machines then form a new, empty
+cluster with the same CA and secrets, into which you can restore a backup.`,
 		Example: `  syllecta cluster bundle node1 node2 node3
   syllecta cluster bundle --followers forward n1=10.0.0.1 n2=10.0.0.2 n3=10.0.0.3`,
 		Args: cobra.MinimumNArgs(1),
 	}
+	cmd.Flags().BoolVar(&bootstrap, "bootstrap", false, "make the listed machines create a new, empty cluster in place of a lost one")
 	f.addTo(cmd)
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
 		hosts, err := f.parse(cmd, args)
@@ -163,7 +168,7 @@ that you add later join it. Running the same command again does not change any f
 			return err
 		}
 		defer f.dir.close()
-		return f.writeBundles(t, hosts)
+		return f.writeBundles(t, hosts, bootstrap)
 	})
 	return cmd
 }
@@ -260,7 +265,7 @@ type writtenBundle struct {
 	Founder bool   `json:"founder"` // creates the cluster, together with the other founders
 }
 
-func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error {
+func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host, bootstrap bool) error {
 	d := &f.dir
 	if f.renew && len(d.CAs()) == 0 {
 		return cli.UsageErrorf("--renew: %s has no CA; name the cluster's directory with --dir", d.dir)
@@ -269,11 +274,11 @@ func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error
 		h.ID = cmp.Or(h.ID, rollout.DefaultID(h.Address))
 		h.At = machine.AddressesOf(h.Address)
 	}
-	if others := d.Others(hosts); len(hosts) == 1 && len(others) > 0 {
-		return cli.UsageErrorf("name the other machines, too, so that the node finds them; %s has %s",
-			d.dir, strings.Join(others, ", "))
+	if others := d.Others(hosts); len(hosts) == 1 && len(others) > 0 && !bootstrap {
+		return cli.UsageErrorf("name the other machines, too, so that the node finds them; %s has certificates for the node ids %s, "+
+			"which may include removed nodes", d.dir, strings.Join(others, ", "))
 	}
-	if err := d.prepareForBundles(hosts); err != nil {
+	if err := d.prepareForBundles(hosts, bootstrap); err != nil {
 		return err
 	}
 
@@ -288,7 +293,8 @@ func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error
 	}
 	if len(founders) == 0 || slices.ContainsFunc(founders, isAbsent) {
 		t.Note("these bundles need an existing cluster, because " + d.dir +
-			" was not made for them; for a new cluster, choose another --dir")
+			" was not made for them; to rebuild a cluster that has lost all its data, add --bootstrap; " +
+			"for an unrelated cluster, choose another --dir")
 	}
 
 	var written []writtenBundle
@@ -316,14 +322,14 @@ func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host) error
 	})
 }
 
-// prepareForBundles creates the files that the cluster's directory still lacks. If the directory is new, the given machines
-// become the founders, which are the nodes that bootstrap the cluster.
-func (d *clusterDir) prepareForBundles(hosts []*rollout.Host) error {
+// prepareForBundles creates the files that the cluster's directory still lacks. If the directory is new, or if bootstrap is
+// set, the given machines become the founders, which are the nodes that bootstrap the cluster.
+func (d *clusterDir) prepareForBundles(hosts []*rollout.Host, bootstrap bool) error {
 	if err := rollout.CheckIDs(hosts); err != nil {
 		return err
 	}
 	var founders []string
-	if _, err := os.Lstat(d.Path(caCertFile)); err != nil {
+	if _, err := os.Lstat(d.Path(caCertFile)); err != nil || bootstrap {
 		for _, h := range hosts {
 			founders = append(founders, h.ID)
 		}

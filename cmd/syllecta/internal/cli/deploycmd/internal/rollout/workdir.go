@@ -159,14 +159,6 @@ func (w workdir) archiveCertificates(id string) error {
 
 func (w workdir) save(name, line string) error { return w.Put(name, []byte(line+"\n")) }
 
-func (w workdir) exampleMachines() string {
-	ids := w.Others(nil)
-	if len(ids) == 0 {
-		ids = []string{"node1", "node2", "node3"}
-	}
-	return "admin@" + strings.Join(ids, " admin@")
-}
-
 // validUntil returns when the first of a node's certificates in the directory expires, or the zero time if there is none.
 func (w workdir) validUntil(id string) (end time.Time) {
 	for name := range KeyOf {
