@@ -126,6 +126,44 @@ func TestKubernetesLostVolumeAndRenewal(t *testing.T) {
 	jobs.checkResults()
 }
 
+// TestKubernetesLostVolumeWithRestarts restarts the pod after each command of the recipe. The old volume is empty at each
+// restart, so a pod that still has that volume would take whichever node id the Secret offers.
+func TestKubernetesLostVolumeWithRestarts(t *testing.T) {
+	testcluster.Nightly(t)
+	t.Parallel()
+	l := newLab(t, 3)
+	jobs := l.startTraffic(l.start(current), client.WithoutRetries())
+	jobs.stop()
+	const volumeOfPod = "kubectl get pvc/data-syllecta-2 --output jsonpath={.spec.volumeName}"
+	oldVolume := l.sh(volumeOfPod)
+	loseData := "rm -rf " + l.sh("kubectl get pv/"+oldVolume+" --output jsonpath={.spec.local.path}") + "/data"
+	l.sh(loseData)
+	l.await("kubectl exec syllecta-0 -- syllecta cluster status", "2 of 3 voters healthy")
+
+	commands := strings.Split(l.recipe("Replace a lost volume")[0], "&&")
+	last := len(commands) - 1 // only waits for the pod
+	for _, command := range commands[:last] {
+		l.sh(command)
+		l.sh("kubectl delete pod/syllecta-2 --ignore-not-found; " + loseData)
+		l.awaitAttemptToJoin("syllecta-2")
+	}
+	l.sh(commands[last])
+
+	l.awaitVoters(3)
+	l.sh("kubectl exec syllecta-2 -- syllecta cluster status | grep syllecta-2b")
+	if volume := l.sh(volumeOfPod); volume == oldVolume {
+		t.Errorf("the pod still has the volume %s, want a new one", volume)
+	}
+	jobs.checkResults()
+}
+
+// awaitAttemptToJoin waits until a pod's node has joined the cluster, was rejected by it, or has exited.
+func (l *lab) awaitAttemptToJoin(pod string) {
+	l.t.Helper()
+	l.await(`state=$(kubectl get pod/`+pod+` --no-headers; kubectl logs `+pod+`)
+		grep -E ' 1/1 | Error | CrashLoopBackOff |never used again|another data directory' <<< "$state" && echo attempted`, "attempted")
+}
+
 func TestKubernetesMajorityLost(t *testing.T) {
 	testcluster.Nightly(t)
 	t.Parallel()
