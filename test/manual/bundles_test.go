@@ -68,21 +68,25 @@ func TestMachinesLossesWithBundles(t *testing.T) {
 	s.wantResult()
 
 	t.Log("all disks are lost, and the nodes have restarted without their data")
+	s.saveResults(3) // as many as the page shows
 	s.saveBackup()
 	s.kill(threeMachines...)
 	s.onEach(threeMachines, "rm -r /var/lib/syllecta; systemctl start --no-block syllecta")
 	for _, machine := range threeMachines {
 		s.await(machine, "test -e /var/lib/syllecta/node-id")
 	}
-	s.emergency("all-nodes-lost").without("Rebuild with `cluster up`").run()
+	const anyEpoch = `epoch \d+` // the recovery has raised it
+	s.emergency("all-nodes-lost", anyEpoch).without("Rebuild with `cluster up`").run()
 	s.wantResult()
 	s.onEach(threeMachines, "test -z \"$(grep ^bootstrap "+siteSettings+")\"")
 
 	t.Log("a node is replaced again, and then all machines are lost")
 	s.replaceThirdWithBundle()
+	s.sh(operator, "rm -r backups")
+	s.saveBackup()
 	s.add(threeMachines...)
 	s.install(currentPackage, threeMachines...)
-	allLost := s.emergency("all-nodes-lost").without("Rebuild with `cluster up`")
+	allLost := s.emergency("all-nodes-lost", anyEpoch).without("Rebuild with `cluster up`")
 	allLost.runUntil("Rebuild with bundles")
 	allLost.blocks = allLost.blocks[1:] // the first block is for machines that are reused
 	allLost.run()
