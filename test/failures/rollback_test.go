@@ -189,7 +189,7 @@ func TestRollBackAllDisks(t *testing.T) {
 	testcluster.Nightly(t)
 	t.Parallel()
 	if _, err := exec.LookPath("weed"); err != nil {
-		testcluster.Missing(t, "the test needs the S3 server of SeaweedFS, the program weed; `.ci/run tests` installs it")
+		testcluster.Missing(t, "the test needs the S3 server of SeaweedFS, the program weed; `.ci/run long-tests` installs it")
 	}
 	c := harness.PlanCluster(t, 3, "--promote-after=500ms")
 	places := newBackupPlaces(t, c)
