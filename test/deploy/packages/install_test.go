@@ -59,6 +59,7 @@ func TestInstall(t *testing.T) {
 
 	// The slowest way comes first, so that the others run beside it.
 	way("go install", nil, func(t *testing.T, sh shell) {
+		testcluster.Nightly(t)
 		sh = withGoModulesFrom(sh, clone)
 		sh.run(`GOBIN=$PWD/published go install github.com/syllecta/syllecta/cmd/syllecta@latest; published/syllecta version`)
 		sh.run(`export GOBIN=$PWD; cd "$CHECKOUT"; ` + documented(t, "README.md", "CGO_ENABLED=0 go install "))
