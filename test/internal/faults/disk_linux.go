@@ -12,7 +12,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -208,84 +207,18 @@ func (d *Disk) CutPower() {
 	d.trap = nil
 }
 
-// flushRequest and flushResponse are the kernel's seccomp_notif and seccomp_notif_resp.
-type (
-	flushRequest struct {
-		id                 uint64
-		thread, _, call, _ uint32
-		_, fd              uint64
-		_                  [5]uint64
-	}
-	flushResponse struct {
-		id, _         uint64
-		minusErrno, _ int32
-	}
-)
-
-// interceptFlushes serves the flushes of the disk's processes until the test ends.
+// interceptFlushes serves the flushes of the disk's processes, one at a time, until the test ends.
 func (d *Disk) interceptFlushes() error {
-	var listener uintptr
-	err := d.Do(func() (err error) {
-		listener, err = filterFlushes()
-		return err
-	})
-	if err != nil {
-		return fmt.Errorf("intercept flushes: %w", err)
-	}
-	var tasks sync.WaitGroup
-	d.t.Cleanup(tasks.Wait)
-	tasks.Go(func() { d.serveFlushes(listener) })
-	return nil
-}
-
-// filterFlushes makes each flush of this thread, and of the processes that it starts, wait for the listener's response.
-func filterFlushes() (listener uintptr, err error) {
-	filter := []unix.SockFilter{
-		{Code: unix.BPF_LD | unix.BPF_W | unix.BPF_ABS}, // the number of the system call
-		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: unix.SYS_FSYNC, Jt: 2},
-		{Code: unix.BPF_JMP | unix.BPF_JEQ, K: unix.SYS_FDATASYNC, Jt: 1},
-		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_ALLOW},
-		{Code: unix.BPF_RET, K: unix.SECCOMP_RET_USER_NOTIF},
-	}
-	listener, _, errno := unix.Syscall(unix.SYS_SECCOMP, unix.SECCOMP_SET_MODE_FILTER,
-		unix.SECCOMP_FILTER_FLAG_NEW_LISTENER|unix.SECCOMP_FILTER_FLAG_WAIT_KILLABLE_RECV,
-		uintptr(unsafe.Pointer(&unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})))
-	if errno != 0 {
-		return 0, errno
-	}
-	return listener, nil
-}
-
-// serveFlushes serves one flush at a time. It ignores failed system calls on the listener, because they fail only for
-// harmless reasons: a signal has interrupted the call, or the waiting process was killed.
-func (d *Disk) serveFlushes(listener uintptr) {
-	defer unix.Close(int(listener))
-	for d.t.Context().Err() == nil {
-		waiting := []unix.PollFd{{Fd: int32(listener), Events: unix.POLLIN}}
-		_, err := unix.Poll(waiting, int(testcluster.PollInterval.Milliseconds()))
-		if err != nil || waiting[0].Revents&unix.POLLIN == 0 {
-			continue
-		}
-		var request flushRequest
-		if ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_RECV, &request) != 0 {
-			continue
-		}
+	return intercept(d.t, d.thread, flushCalls, func(c heldCall) {
 		time.Sleep(time.Duration(rand.Int64N(d.Slowest.Load() + 1)))
-		if errno, held := d.flush(request); !held {
-			response := flushResponse{id: request.id, minusErrno: -int32(errno)}
-			for ioctl(listener, unix.SECCOMP_IOCTL_NOTIF_SEND, &response) == unix.EINTR {
-			}
+		if errno, held := d.flush(c.request); !held {
+			c.finish(errno)
 		}
-	}
-}
-
-func ioctl[T any](fd, request uintptr, argument *T) unix.Errno {
-	_, _, errno := unix.Syscall(unix.SYS_IOCTL, fd, request, uintptr(unsafe.Pointer(argument)))
-	return errno
+	})
 }
 
 // flush makes the system call on behalf of the waiting process. If held is true, the process must get no response.
-func (d *Disk) flush(r flushRequest) (errno unix.Errno, held bool) {
+func (d *Disk) flush(r callRequest) (errno unix.Errno, held bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stalled {

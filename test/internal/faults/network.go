@@ -1,8 +1,10 @@
-// Package faults gives processes networks that can be partitioned and, on Linux, disks that lose power. Both need root.
+// Package faults breaks what a process depends on. It has networks that can be partitioned and, on Linux, disks that lose
+// power, stall, are slow or fail, a log pipe that blocks, and a lack of CPU time. The networks and most disks need root.
 package faults
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -16,6 +18,7 @@ import (
 type Network struct {
 	hub    *namespace
 	prefix netip.Prefix
+	own    netip.Addr // this process's address
 	last   netip.Addr // the newest host's address
 
 	// mu serializes NewHost and Move, which change the fields `last` and Hosts. Readers of Hosts do not lock, so they must
@@ -94,8 +97,8 @@ func buildNetwork() (*Network, error) {
 	}
 	number := networksMade.Add(1)
 	base := netip.AddrFrom4([4]byte{10, byte(100 + number/256), byte(number), 0})
-	w := &Network{hub: hub, prefix: netip.PrefixFrom(base, networkBits), last: base}
 	own := netip.AddrFrom4([4]byte{10, base.As4()[1], base.As4()[2], hubHost})
+	w := &Network{hub: hub, prefix: netip.PrefixFrom(base, networkBits), own: own, last: base}
 	for _, args := range [][]string{
 		{"link", "add", "br0", "type", "bridge", "forward_delay", "0"},
 		{"addr", "add", netip.PrefixFrom(own, networkBits).String(), "dev", "br0"},
@@ -155,6 +158,15 @@ func (w *Network) NewHost() (*Host, error) {
 	return h, nil
 }
 
+// Listen opens a port of this process at the switch. Every host reaches it, whatever happens between the hosts.
+func (w *Network) Listen() (l net.Listener, err error) {
+	err = w.hub.do(func() error {
+		l, err = net.Listen("tcp", netip.AddrPortFrom(w.own, 0).String())
+		return err
+	})
+	return l, err
+}
+
 // Do calls f on the host. The sockets and processes that f creates stay on the host.
 func (h *Host) Do(f func() error) error { return h.ns.do(f) }
 
@@ -208,6 +220,13 @@ func (w *Network) Isolate(t *testing.T, h *Host) {
 func (w *Network) Lose(t *testing.T, h *Host, percent int) {
 	t.Helper()
 	w.must(t, w.hub, "nft", fmt.Sprintf("add rule bridge faults loss ip saddr %s numgen random mod 100 < %d drop",
+		h.IP, percent))
+}
+
+// LoseIncoming drops some of the packets that others send to a host.
+func (w *Network) LoseIncoming(t *testing.T, h *Host, percent int) {
+	t.Helper()
+	w.must(t, w.hub, "nft", fmt.Sprintf("add rule bridge faults loss ip daddr %s numgen random mod 100 < %d drop",
 		h.IP, percent))
 }
 

@@ -54,6 +54,9 @@ type Node struct {
 	Args  []string     // additional command-line flags
 	Env   []string     // additional environment variables
 
+	// If Output is set, the node's processes print to it instead of Log. The test must then copy the text to Log.
+	Output *os.File
+
 	secure  bool   // its API speaks TLS
 	program string // replaces Binary after SetClock
 
@@ -103,7 +106,13 @@ func (n *Node) Start() {
 		cmd = exec.Command("sh", append([]string{"-c", script, "sh"}, cmd.Args...)...)
 	}
 	cmd.Env = append(os.Environ(), n.Env...)
-	p, err := testcluster.StartProcess(cmd, n.Log, n.Within)
+	logFile := n.Log
+	if n.Output != nil {
+		logFile = ""
+		cmd.Stdout = n.Output
+		cmd.Stderr = n.Output
+	}
+	p, err := testcluster.StartProcess(cmd, logFile, n.Within)
 	if err != nil {
 		n.T.Fatal(err)
 	}

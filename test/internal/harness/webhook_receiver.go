@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/internal/faults"
 )
 
 // Receiver is a destination that records the deliveries that it gets.
@@ -33,10 +35,37 @@ type delivery struct {
 
 // NewReceiver starts a destination that accepts every delivery.
 func NewReceiver(t testing.TB) *Receiver {
+	r := unstartedReceiver(t)
+	r.Start()
+	return r
+}
+
+// NewReceiverOn is like NewReceiver, for the nodes of a virtual network.
+func NewReceiverOn(t testing.TB, w *faults.Network) *Receiver {
+	t.Helper()
+	listener, err := w.Listen()
+	if err != nil {
+		t.Fatal(err)
+	}
+	r := unstartedReceiver(t)
+	r.Listener.Close()
+	r.Listener = listener
+	r.Start()
+	return r
+}
+
+func unstartedReceiver(t testing.TB) *Receiver {
 	r := &Receiver{Deliveries: make(map[string][]delivery), ProviderIDs: make(map[string]map[string]bool)}
-	r.Server = httptest.NewServer(http.HandlerFunc(r.Take))
+	r.Server = httptest.NewUnstartedServer(http.HandlerFunc(r.Take))
 	t.Cleanup(r.Close)
 	return r
+}
+
+// Has reports whether the event with that id of its provider has arrived.
+func (r *Receiver) Has(providerID string) bool {
+	r.Mu.Lock()
+	defer r.Mu.Unlock()
+	return r.ProviderIDs[providerID] != nil
 }
 
 func (r *Receiver) Take(w http.ResponseWriter, request *http.Request) {
