@@ -27,6 +27,7 @@ func Execute(t *Terminal, root *cobra.Command, args []string) int {
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	fmt.Fprint(t.Err, ErrorLine(t.withTokenOrigin(err)))
+	t.FlushLog()
 	return ExitCode(err)
 }
 

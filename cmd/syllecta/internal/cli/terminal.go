@@ -84,6 +84,31 @@ func (t *Terminal) Note(text string) {
 
 // NewLogger returns the process's logger. level and format take the values of the settings log-level and log-format.
 func (t *Terminal) NewLogger(level, format string) (*slog.Logger, error) {
+	return t.newLoggerTo(t.Err, level, format)
+}
+
+// NewServiceLogger is like NewLogger, for a command that must keep serving while its log is blocked. It replaces Err with
+// a queue, so that other output stays in order with the log. [Execute] flushes the queue.
+func (t *Terminal) NewServiceLogger(level, format string) (*slog.Logger, error) {
+	queue := &logQueue{out: t.Err}
+	log, err := t.newLoggerTo(queue, level, format)
+	if err != nil {
+		return nil, err
+	}
+	queue.reportDropped = func(lines int) { log.Warn("dropped log lines while the log was blocked", "lines", lines) }
+	t.Err = queue
+	return log, nil
+}
+
+// FlushLog waits a limited time for the lines that a service's logger has queued. A process calls it before it exits.
+func (t *Terminal) FlushLog() {
+	if queue, ok := t.Err.(*logQueue); ok {
+		queue.flush()
+	}
+}
+
+// newLoggerTo returns a logger whose lines reach Err through w.
+func (t *Terminal) newLoggerTo(w io.Writer, level, format string) (*slog.Logger, error) {
 	var least slog.Level
 	if err := least.UnmarshalText([]byte(level)); err != nil {
 		return nil, fmt.Errorf("log level: %w", err)
@@ -92,11 +117,11 @@ func (t *Terminal) NewLogger(level, format string) (*slog.Logger, error) {
 		format = "text"
 	}
 	if format == "text" {
-		return slog.New(tint.NewTextHandler(t.Err, &tint.Options{
+		return slog.New(tint.NewTextHandler(w, &tint.Options{
 			Level: least, TimeFormat: time.TimeOnly + ".000", NoColor: !t.ErrColor,
 		})), nil
 	}
-	return slog.New(slog.NewJSONHandler(t.Err, &slog.HandlerOptions{Level: least})), nil
+	return slog.New(slog.NewJSONHandler(w, &slog.HandlerOptions{Level: least})), nil
 }
 
 // IsTerminal reports whether w is a file that is a terminal.

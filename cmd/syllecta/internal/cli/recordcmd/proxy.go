@@ -195,7 +195,7 @@ func (f *proxyFlags) serve(ctx context.Context) error {
 	if err != nil {
 		return cli.UsageErrorf("%w", err)
 	}
-	if f.Logger, err = f.Term.NewLogger("info", "auto"); err != nil {
+	if f.Logger, err = f.Term.NewServiceLogger("info", "auto"); err != nil {
 		return err
 	}
 	if f.AtMostOnce && !f.releaseStatusesSet {
