@@ -3,6 +3,7 @@ package cli
 import (
 	"bytes"
 	"io"
+	"log/slog"
 	"sync"
 	"time"
 )
@@ -130,5 +131,19 @@ func (q *logQueue) flush() {
 	select {
 	case <-drained:
 	case <-time.After(logFlushTimeout):
+	}
+}
+
+// queuedHandler is a handler that writes to a queue.
+type queuedHandler struct {
+	slog.Handler
+	queue *logQueue
+}
+
+// FlushLog waits a limited time until the queued lines of a logger are written. It does nothing unless log is the very logger
+// that [Terminal.NewServiceLogger] has returned.
+func FlushLog(log *slog.Logger) {
+	if h, ok := log.Handler().(queuedHandler); ok {
+		h.queue.flush()
 	}
 }

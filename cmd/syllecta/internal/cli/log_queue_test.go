@@ -125,11 +125,11 @@ func TestExitWaitsForASlowLog(t *testing.T) {
 
 func TestFlushGivesUpOnABlockedLog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		terminal, log, out := newBlockedLogger(t)
+		_, log, out := newBlockedLogger(t)
 		defer out.resume()
 		log.Info("last line")
 		began := time.Now()
-		terminal.FlushLog()
+		FlushLog(log)
 		if got := time.Since(began); got != logFlushTimeout {
 			t.Errorf("the flush took %v, want %v", got, logFlushTimeout)
 		}

@@ -27,7 +27,9 @@ func Execute(t *Terminal, root *cobra.Command, args []string) int {
 	root.SetArgs(args)
 	err := root.ExecuteContext(ctx)
 	fmt.Fprint(t.Err, ErrorLine(t.withTokenOrigin(err)))
-	t.FlushLog()
+	if queue, ok := t.Err.(*logQueue); ok {
+		queue.flush()
+	}
 	return ExitCode(err)
 }
 

@@ -88,7 +88,8 @@ func (t *Terminal) NewLogger(level, format string) (*slog.Logger, error) {
 }
 
 // NewServiceLogger is like NewLogger, for a command that must keep serving while its log is blocked. It replaces Err with
-// a queue, so that other output stays in order with the log. [Execute] flushes the queue.
+// a queue, so that other output stays in order with the log. [Execute] flushes the queue, and any other way to exit must
+// call [FlushLog].
 func (t *Terminal) NewServiceLogger(level, format string) (*slog.Logger, error) {
 	queue := &logQueue{out: t.Err}
 	log, err := t.newLoggerTo(queue, level, format)
@@ -97,14 +98,7 @@ func (t *Terminal) NewServiceLogger(level, format string) (*slog.Logger, error) 
 	}
 	queue.reportDropped = func(lines int) { log.Warn("dropped log lines while the log was blocked", "lines", lines) }
 	t.Err = queue
-	return log, nil
-}
-
-// FlushLog waits a limited time for the lines that a service's logger has queued. A process calls it before it exits.
-func (t *Terminal) FlushLog() {
-	if queue, ok := t.Err.(*logQueue); ok {
-		queue.flush()
-	}
+	return slog.New(queuedHandler{log.Handler(), queue}), nil
 }
 
 // newLoggerTo returns a logger whose lines reach Err through w.

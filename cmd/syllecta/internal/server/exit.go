@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 )
 
 // exitWithin is how long a process that must end waits for its log and its disk. Until the process has ended, its
@@ -27,7 +28,10 @@ func (e emergencyExit) now(reason string, attrs ...any) {
 	done := make(chan struct{})
 	go func() { // the end of the process ends these goroutines
 		var steps sync.WaitGroup
-		steps.Go(func() { e.log.Error(reason, attrs...) })
+		steps.Go(func() {
+			e.log.Error(reason, attrs...)
+			cli.FlushLog(e.log)
+		})
 		steps.Go(e.handOver)
 		steps.Wait()
 		close(done)

@@ -97,7 +97,7 @@ func exitAtEOF(r io.Reader) {
 // serve runs a node until ctx ends or the node is removed. If the node fails, [server.Run] calls handOver and ends the
 // process.
 func serve(ctx context.Context, t *cli.Terminal, s settings.Node, build server.Build, handOver func()) error {
-	log, err := t.NewLogger(s.LogLevel, s.LogFormat)
+	log, err := t.NewServiceLogger(s.LogLevel, s.LogFormat)
 	if err != nil {
 		return err
 	}
