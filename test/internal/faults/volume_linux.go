@@ -19,11 +19,15 @@ const (
 	volumeBytes = 512 << 20 // only the written part takes memory
 	// stallScript freezes the file system at descriptor 3, and thaws it when standard input ends. That happens also if the test
 	// process is killed. The time limit covers a test process that cannot exit because it waits for the volume itself.
+	//
+	// What else hangs besides flushes depends on which inodes are in the journal's stuck commit. To get the worst case, the
+	// script changes all inodes of the volume, at descriptor 4, and starts a commit.
 	stallScript = `trap '' PIPE
 fsfreeze --freeze /proc/self/fd/3 || exit
+(find /proc/self/fd/4/ -exec touch -c {} +; exec sync /proc/self/fd/4/) >/dev/null 2>&1 &
 echo frozen
 timeout 1800 cat
-exec fsfreeze --unfreeze /proc/self/fd/3`
+fsfreeze --unfreeze /proc/self/fd/3 && wait`
 )
 
 // Volume is an ext4 file system whose block device can stop writing, as a network volume can. That is worse than a frozen
