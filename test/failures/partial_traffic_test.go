@@ -22,11 +22,13 @@ const (
 	knownKey = "known"
 	// trafficEvery is how often a write, a read and a webhook start. The nodes take turns.
 	trafficEvery = 200 * time.Millisecond
-	// attemptTimeout is when a client gives up a request, and retryPause is how long it waits before it repeats the request.
+	// attemptTimeout is when a client gives up a request.
 	attemptTimeout = 5 * time.Second
-	retryPause     = 250 * time.Millisecond
+	// The pause before a client repeats a request doubles, so that the retries do not overload a busy machine.
+	firstRetryPause = 250 * time.Millisecond
+	maxRetryPause   = 2 * time.Second
 	// maxOpenJobs limits the jobs in progress for each node. At the limit, that node's turns are skipped.
-	maxOpenJobs = 60
+	maxOpenJobs = 30
 )
 
 type jobKind string
@@ -118,7 +120,7 @@ func (tr *traffic) finish(j *job) {
 
 // repeat makes attempts until one succeeds or ctx ends, and reports whether one succeeded.
 func (tr *traffic) repeat(ctx context.Context, j *job, attempt func() harness.Answer) bool {
-	for ctx.Err() == nil {
+	for pause := firstRetryPause; ctx.Err() == nil; pause = min(2*pause, maxRetryPause) {
 		a := attempt()
 		if a.Outcome == harness.OK {
 			tr.finish(j)
@@ -127,7 +129,7 @@ func (tr *traffic) repeat(ctx context.Context, j *job, attempt func() harness.An
 		tr.mu.Lock()
 		j.failures = append(j.failures, failureOf(a))
 		tr.mu.Unlock()
-		ctxtime.Sleep(ctx, retryPause)
+		ctxtime.Sleep(ctx, pause)
 	}
 	return false
 }
