@@ -174,9 +174,10 @@ func (s *service) survive(broken *harness.Node, lasts time.Duration) {
 func (s *service) breakAll(lasts time.Duration) {
 	s.breakNodes(s.c.Nodes...)
 	if s.fault.servesOnAll {
+		before := s.c.Term() // which includes the transfers that provoke the fault
 		s.wantService(s.c.Nodes, lasts)
-		if term := s.c.Term(); term > s.oldTerm+fewTerms {
-			s.t.Errorf("the term grew from %d to %d, want at most %d more", s.oldTerm, term, fewTerms)
+		if term := s.c.Term(); term > before+fewTerms {
+			s.t.Errorf("the term grew from %d to %d, want at most %d more", before, term, fewTerms)
 		}
 	} else {
 		s.watch(lasts)

@@ -152,6 +152,7 @@ nav:
       - Limits and defaults: reference/limits.md
       - Metrics: reference/metrics.md
       - Warnings: reference/warnings.md
+      - Partial failures: reference/partial-failures.md
       - Exit codes: reference/exit-codes.md
       - Performance: PERFORMANCE.md
   - Releases:
