@@ -97,6 +97,7 @@ func TestBucketDrill(t *testing.T) {
 		testcluster.Missing(t, "the drill needs the S3 server of SeaweedFS, the program weed; `.ci/run tests` installs it")
 	}
 	store, dir := startObjectStore(t), t.TempDir()
+	//lint:ignore SA1019 Users have X25519 keys.
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 
 func TestBackupSettingsRepeatNoSecret(t *testing.T) {
 	t.Parallel()
+	//lint:ignore SA1019 Users have X25519 keys.
 	identity, err := age.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)

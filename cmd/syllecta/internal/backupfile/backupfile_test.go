@@ -28,7 +28,9 @@ func must[T any](value T, err error) T {
 }
 
 var (
+	//lint:ignore SA1019 Users have X25519 keys.
 	identity = must(age.GenerateX25519Identity())
+	//lint:ignore SA1019 Users have X25519 keys.
 	stranger = must(age.GenerateX25519Identity())
 	// content is longer than a chunk of age, also when it is compressed.
 	content = append([]byte("\x89SYL marker"), must(io.ReadAll(io.LimitReader(rand.NewChaCha8([32]byte{}), 70_000)))...)

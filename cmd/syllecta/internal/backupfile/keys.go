@@ -120,6 +120,7 @@ func parseRecipient(text string) (age.Recipient, error) {
 	case strings.ContainsAny(text, " \t\n,;"):
 		return nil, errors.New("it has more than a recipient; give each one by itself")
 	default:
+		//lint:ignore SA1019 Released settings contain X25519 recipients, which the replacement rejects.
 		if parsed, err := age.ParseRecipients(strings.NewReader(lower)); err == nil {
 			return parsed[0], nil
 		}

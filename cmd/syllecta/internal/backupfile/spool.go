@@ -17,7 +17,7 @@ type spool struct {
 	source   io.ReadCloser
 	dir      string
 	file     *os.File
-	key      *age.X25519Identity
+	key      *age.HybridIdentity
 	writer   io.WriteCloser // encrypts into file; nil after the first Seek
 	rereader io.Reader      // decrypts file; nil before the first Seek
 
@@ -28,7 +28,7 @@ type spool struct {
 
 func newSpool(source io.ReadCloser, dir string) (_ *spool, err error) {
 	s := &spool{source: source, dir: dir}
-	if s.key, err = age.GenerateX25519Identity(); err != nil {
+	if s.key, err = age.GenerateHybridIdentity(); err != nil {
 		return nil, err
 	}
 	if s.file, err = os.CreateTemp(dir, "syllecta-restore-*"); err != nil {

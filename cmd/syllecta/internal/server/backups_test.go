@@ -18,6 +18,7 @@ func TestEncryptBackups(t *testing.T) {
 	var identities [2]*age.X25519Identity
 	for i := range identities {
 		var err error
+		//lint:ignore SA1019 Users have X25519 keys.
 		if identities[i], err = age.GenerateX25519Identity(); err != nil {
 			t.Fatal(err)
 		}
