@@ -103,6 +103,7 @@ func TestDestinationReturns404(t *testing.T) {
 }
 
 func TestDestinationReturns410(t *testing.T) {
+	testcluster.Nightly(t)
 	begin(t)
 	c, p := newGateway(t, http.StatusGone)
 	sendEvents(t, c, 1)

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 var checkout = flag.String("screenshots", "", "write the screenshots of the manual into the checkout at this `directory`")
@@ -35,6 +37,7 @@ type screenshot struct {
 // TestScreenshots checks that each page shows what its picture in the manual is meant to show. With -screenshots, it also
 // replaces the pictures.
 func TestScreenshots(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	b := openTab(t, true)
 	d := startDev(t)

@@ -203,6 +203,7 @@ var paymentCases = []paymentCase{
 
 // TestPaymentExamples runs with the default lease. Its stories mostly wait, so all of them run at once.
 func TestPaymentExamples(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	tn := newTenant(t)
 	stripe := startStripe(t)

@@ -69,6 +69,7 @@ func (l *lab) checkReplaced(ids []string) {
 }
 
 func TestKubernetesStartAndRestart(t *testing.T) {
+	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 3)
 	jobs := l.startTraffic(l.start(current), client.WithoutRetries())

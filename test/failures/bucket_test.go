@@ -90,11 +90,11 @@ type listedBackup struct {
 
 // TestBucketDrill loses all nodes of a cluster that has sent encrypted backups to a real S3 server, and restores it from there.
 func TestBucketDrill(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	testcluster.Need(t, "age")
 	if _, err := exec.LookPath("weed"); err != nil {
-		testcluster.Missing(t, "the drill needs the S3 server of SeaweedFS, the program weed; `.ci/run tests` installs it")
+		testcluster.Missing(t, "the drill needs the S3 server of SeaweedFS, the program weed; `.ci/run long-tests` installs it")
 	}
 	store, dir := startObjectStore(t), t.TempDir()
 	//lint:ignore SA1019 Users have X25519 keys.

@@ -24,7 +24,7 @@ func wantExitOver(n *harness.Node, t *testing.T, logged int, paths ...string) {
 
 // TestDamagedCheckpoint flips a bit in each file of a stopped node's checkpoint. The node has no other copy to turn to.
 func TestDamagedCheckpoint(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	c := harness.NewCluster(t, 1, frequentSnapshots)
 	n := c.Leader()

@@ -34,7 +34,7 @@ var (
 // TestFullMemory saves twice as much as a node's hard limit in results, and then takes locks until the node refuses them. It must
 // live, serve what it has, start again under the same limit, and have room after releases.
 func TestFullMemory(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	if info, err := buildinfo.ReadFile(harness.Binary()); err == nil && strings.Contains(info.String(), "-race=true") {
 		t.Skip("the race detector needs many times the memory")

@@ -16,7 +16,7 @@ import (
 
 // TestDeliveredPayloadsGiveWayToClaims: four tenants stay within their limits, but together they receive more than the disk holds.
 func TestDeliveredPayloadsGiveWayToClaims(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	t.Parallel()
 	const tenants, eventsEach = 4, 100
 	c := newClusterOnDisks(t, 1, func(t *testing.T, n *harness.Node) { harness.MountInMemory(t, n, 256<<20) },

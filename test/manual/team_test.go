@@ -28,6 +28,7 @@ func (s *site) wantOnNodes(local, name string, machines ...string) {
 }
 
 func TestMachinesTeam(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, threeMachines...)
 	s.sh(operator, upWithPackage+threeLogins+"; umask 077; openssl rand -hex 16 > tls/operator-token")
 	s.apply(`operator_token_file = "tls/operator-token"`)
