@@ -30,6 +30,7 @@ import (
 // writeAgeKeys writes identity.txt and recipients.txt into dir.
 func writeAgeKeys(t *testing.T, dir string) (identityFile, recipient string) {
 	t.Helper()
+	//lint:ignore SA1019 Users have X25519 keys.
 	identity, err := agelib.GenerateX25519Identity()
 	if err != nil {
 		t.Fatal(err)
