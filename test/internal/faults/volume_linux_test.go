@@ -37,13 +37,9 @@ func TestVolumeResumesWhenItsTestIsKilled(t *testing.T) {
 		return string(text) == "stalled\n"
 	})
 
-	file, err := os.Create(filepath.Join(dir, "file"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
+	// Creating the file may hang already, if the journal's stuck commit has the directory.
 	flushed := make(chan error, 1)
-	go func() { flushed <- file.Sync() }()
+	go func() { flushed <- createAndFlush(filepath.Join(dir, "file")) }()
 	select {
 	case err := <-flushed:
 		t.Fatalf("a flush on the stalled volume returned %v, want it to hang", err)
@@ -59,4 +55,13 @@ func TestVolumeResumesWhenItsTestIsKilled(t *testing.T) {
 	case <-time.After(testcluster.Patience):
 		t.Fatal("the flush still hangs after the volume's test was killed")
 	}
+}
+
+func createAndFlush(path string) error {
+	file, err := os.Create(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	return file.Sync()
 }
