@@ -24,10 +24,21 @@ func TestLinksOfReleases(t *testing.T) {
 }
 
 // TestReleasedLinks keeps every page and anchor since 0.7.0, because alerts, messages and other sites link to them.
-// Each line of the list has a page and its anchors.
+// Each line of a list has a page and its anchors.
 func TestReleasedLinks(t *testing.T) {
 	t.Parallel()
-	for line := range strings.Lines(string(readFile(t, "testdata/released_links.txt"))) {
+	lists, _ := filepath.Glob("testdata/released_links*.txt") // the pattern is valid
+	if len(lists) == 0 {
+		t.Fatal("testdata has no list of released links")
+	}
+	for _, list := range lists {
+		checkReleasedLinks(t, list)
+	}
+}
+
+func checkReleasedLinks(t *testing.T, list string) {
+	t.Helper()
+	for line := range strings.Lines(string(readFile(t, list))) {
 		fields := strings.Fields(line)
 		page, released := fields[0], fields[1:]
 		anchors := anchorsOf(string(readFile(t, "../../"+page)))
