@@ -75,7 +75,8 @@ func (x *exchange) countWebhook() {
 	code := x.outcome
 	accepted := x.status < http.StatusMultipleChoices && code != OutcomeHandshake
 	failed := failures.IsFailure(code) && !x.isRetriedByFollower(code)
-	if x.node == nil || !accepted && !failed {
+	counts := accepted || failed
+	if x.node == nil || !counts {
 		return
 	}
 	tenant, verified := x.ingress().Recipient()
