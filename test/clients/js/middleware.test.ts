@@ -1,5 +1,6 @@
 // What ../middleware.json cannot say: clients that leave, streams, and the neighbours of the middleware in each framework.
 import assert from "node:assert/strict"
+import { AsyncResource } from "node:async_hooks"
 import { createHash } from "node:crypto"
 import { once } from "node:events"
 import { mkdtempSync, rmSync } from "node:fs"
@@ -16,7 +17,7 @@ import fastifyCompress from "@fastify/compress"
 import fastifyMultipart from "@fastify/multipart"
 import { getRequestListener } from "@hono/node-server"
 import express, { type RequestHandler } from "express"
-import { fastify } from "fastify"
+import { fastify, type FastifyReply } from "fastify"
 import { Hono, type MiddlewareHandler } from "hono"
 import { compress } from "hono/compress"
 import { HTTPException } from "hono/http-exception"
@@ -26,7 +27,7 @@ import { idempotency as forExpress, type IdempotencyOptions } from "syllecta/exp
 import { idempotency as forFastify } from "syllecta/fastify"
 import { idempotency as forFetch } from "syllecta/fetch"
 import { idempotency as forHono } from "syllecta/hono"
-import { latch, listen, mustNotRun, newKey, post, untilState } from "./fixtures.js"
+import { latch, listen, mustNotRun, newKey, post, until, untilState } from "./fixtures.js"
 import { syllecta } from "./shop.js"
 
 type Options = IdempotencyOptions<unknown>
@@ -597,6 +598,122 @@ describe("a timeout", { concurrency: true }, () => {
       }
     })
   }
+
+  // A timeout's response takes a while to close, especially behind compression. These handlers end during that time.
+  describe("whose response is still being sent", { concurrency: true }, () => {
+    const options = { ...defaults, waitMs: 0 }
+
+    /** timeOutInExpress runs the handler once a timeout has begun to respond. It also returns the status that a logger reads. */
+    async function timeOutInExpress(handler: RequestHandler) {
+      const timedOut = latch()
+      let logged = 0
+      const timer: RequestHandler = (_, res, next) => {
+        res.on("close", () => (logged = res.statusCode))
+        setTimeout(() => {
+          res.status(503).send("too slow")
+          timedOut.open()
+        }, 1)
+        next()
+      }
+      const app = quietExpress().use(forExpress(syllecta, options), timer, require("compression")({ threshold: 0 }))
+      app.post("/", async (req, res, next) => {
+        await timedOut
+        await handler(req, res, next)
+      })
+      const key = newKey()
+      const url = await listen(app)
+
+      const response = await send(url, key)
+
+      assert.equal(response.status, 503)
+      assert.equal(await response.text(), "too slow")
+      await until(() => logged)
+      assert.equal(logged, 503)
+      return { url, key }
+    }
+
+    /** timeOutInFastify runs the handler once a timeout has begun to respond. */
+    async function timeOutInFastify(handler: (reply: FastifyReply) => unknown) {
+      const timedOut = latch()
+      let logged = 0
+      let timeOut!: () => void
+      const app = fastify().register(forFastify(syllecta, options))
+      app.addHook("onRequest", async (_, reply) => {
+        // Like the timer of a timeout, this function does not run on the handler's behalf.
+        timeOut = AsyncResource.bind(() => {
+          reply.code(503).send("too slow")
+          timedOut.open()
+        })
+      })
+      app.addHook("onResponse", async (_, reply) => {
+        logged ||= reply.statusCode
+      })
+      app.post("/", async (_, reply) => {
+        setImmediate(timeOut)
+        await timedOut
+        return handler(reply)
+      })
+      const key = newKey()
+      const url = await serveFastify(app)
+
+      const response = await send(url, key)
+
+      assert.equal(response.status, 503)
+      assert.equal(await response.text(), "too slow")
+      await until(() => logged)
+      assert.equal(logged, 503)
+      return { url, key }
+    }
+
+    const paid = { paid: true }
+    const responding = {
+      "express: a response": () => timeOutInExpress((_, res) => void res.status(201).json(paid)),
+      "express: a response in parts": () =>
+        timeOutInExpress(async (_, res) => {
+          res.status(201).type("json").write('{"paid":')
+          await once(res, "close")
+          res.end("true}")
+        }),
+      "fastify: a reply": () => timeOutInFastify((reply) => reply.code(201).send(paid)),
+      "fastify: a returned value": () =>
+        timeOutInFastify((reply) => {
+          reply.code(201)
+          return paid
+        }),
+    }
+    for (const [name, timeOut] of Object.entries(responding)) {
+      test(`${name} is saved`, async () => {
+        const { url, key } = await timeOut()
+        await untilKey(key, "completed")
+
+        const retry = await send(url, key)
+
+        assert.equal(retry.status, 201)
+        assert.deepEqual(await retry.json(), paid)
+      })
+    }
+
+    for (const [name, timeOut] of Object.entries({ express: timeOutInExpress, fastify: timeOutInFastify })) {
+      test(`${name}: the key is free after a handler that gives up`, async () => {
+        const { key } = await timeOut(() => undefined)
+        await untilKey(key, "absent")
+      })
+    }
+
+    test("express: a handler can end its own 503 that a shared callback has begun", async () => {
+      const inSharedCallback = AsyncResource.bind((action: () => void) => action())
+      const app = quietExpress().use(forExpress(syllecta, options))
+      app.post("/", async (_, res) => {
+        inSharedCallback(() => res.status(503).write("bu"))
+        await sleep(1)
+        res.end("sy")
+      })
+
+      const response = await send(await listen(app), newKey())
+
+      assert.equal(await response.text(), "busy")
+    })
+  })
 
   test("a 503 of the handler's own releases the key at once", async () => {
     const busy = Object.assign(new Error("busy"), { status: 503, statusCode: 503 })

@@ -9,7 +9,9 @@ import { fieldsOf } from "./replay.js"
 interface Call {
   state: "running" | "returned" | "failed"
   result?: unknown
-  onEnd?: (value?: unknown) => void
+  /** The value of the handler's promise, once that is fulfilled. */
+  value?: unknown
+  onEnd?: () => void
 }
 
 /** The call on whose behalf code runs. The timer of a timeout belongs to another call than the handler's, or to none. */
@@ -23,7 +25,8 @@ export function call<T>(request: object, handler: () => T): T {
   const own: Call = { state: "running" }
   const end = (state: Call["state"], value?: unknown) => {
     own.state = state
-    own.onEnd?.(value)
+    own.value = value
+    own.onEnd?.()
   }
   const fail = (error: unknown) => {
     end("failed")
@@ -60,7 +63,7 @@ export interface Late {
   timedOut(): boolean
   /** Says whether a handler that has returned this has ended, because the framework makes the response of it. */
   endsWith?(result: unknown): boolean
-  /** Is called when the timeout's response is sent. What is written to res or to shadow from then on is only saved. */
+  /** Is called once the timeout's response has begun. What the handler writes to res or to shadow from then on is only saved. */
   diverted?(shadow: ServerResponse): { returned(value: unknown): void; responding(): boolean }
 }
 
@@ -75,14 +78,23 @@ export function overtaking(request: object, res: ServerResponse, recorder: Recor
     if (!mayBeTimeout(status) || !(likely || (foreign && handler.state === "running"))) return false
 
     recorder.lapseAfter()
+    // This handler outlives the timeout, even if it ends before the timeout's response has closed.
+    const overtaken = handler.state === "running" ? handler : undefined
+    let closed = false
+    const beginDiverting = () => {
+      const shadow = divert(res, recorder, diversionRule(request, () => closed))
+      return { shadow, framework: late.diverted?.(shadow) }
+    }
+    // A timeout that the handler itself has started cannot be told from the handler, so its response must close first.
+    const diversion = foreign ? current.run(handler, beginDiverting) : undefined
     const hold = () => {
-      const shadow = divert(res, recorder)
-      const framework = late.diverted?.(shadow)
-      const follow = (ended?: Call, value?: unknown) => {
+      closed = true
+      const { shadow, framework } = diversion ?? beginDiverting()
+      const follow = (ended?: Call) => {
         const last = reached.get(request)! // middleware may have called the next handler meanwhile
-        if (last.state === "running") return void (last.onEnd = (value) => follow(last, value))
+        if (last.state === "running") return void (last.onEnd = () => follow(last))
         try {
-          if (last === ended) framework?.returned(value)
+          if (last === ended) framework?.returned(last.value)
         } catch {
           return void recorder.finish() // the value cannot be sent, and no caller is there to catch that
         }
@@ -93,7 +105,7 @@ export function overtaking(request: object, res: ServerResponse, recorder: Recor
         recorder.timedOut = likely
         void recorder.finish()
       }
-      follow()
+      follow(overtaken)
     }
     // Loggers read the response when it closes.
     if (res.closed) setImmediate(hold)
@@ -102,8 +114,24 @@ export function overtaking(request: object, res: ServerResponse, recorder: Recor
   }
 }
 
+/**
+ * diversionRule returns a function that says whether the use of a member of the response belongs to the handler's second response.
+ * Once the first response has closed, every use does. That can take a while, for example behind compression. Until then, only the
+ * handler's uses do, and its body only after it has set a header: the first response may be its own after all, and must still end.
+ */
+function diversionRule(request: object, isClosed: () => boolean): (member: string) => boolean {
+  let hasSetHeader = false
+  return (member) => {
+    if (isClosed()) return true
+    if (current.getStore() !== reached.get(request)) return false
+    hasSetHeader ||= ["setHeader", "appendHeader", "writeHead"].includes(member)
+    const sendsBody = member === "write" || member === "end"
+    return hasSetHeader || !sendsBody
+  }
+}
+
 /** divert gives res a second response, which the recorder gets and the client does not. */
-function divert(res: ServerResponse, recorder: Recorder): ServerResponse {
+function divert(res: ServerResponse, recorder: Recorder, isDiverted: (member: string) => boolean): ServerResponse {
   const shadow = new ServerResponse(res.req)
   let begun = false
   function write(args: unknown[]) {
@@ -133,12 +161,16 @@ function divert(res: ServerResponse, recorder: Recorder): ServerResponse {
   }
 
   for (const name of ["setHeader", "appendHeader", "removeHeader", "getHeader", "getHeaders", "hasHeader", "writeHead", "write", "end"] as const) {
+    const original = res[name]
     const method = (...args: unknown[]) => {
+      if (!isDiverted(name)) return Reflect.apply(original, res, args)
       const result = Reflect.apply(shadow[name], shadow, args)
       return result === shadow ? res : result
     }
     Object.assign(res, { [name]: method })
   }
-  Object.defineProperty(res, "statusCode", { get: () => shadow.statusCode, set: (status) => (shadow.statusCode = status), configurable: true })
+  const sent = { statusCode: res.statusCode }
+  const target = () => (isDiverted("statusCode") ? shadow : sent)
+  Object.defineProperty(res, "statusCode", { get: () => target().statusCode, set: (status) => (target().statusCode = status), configurable: true })
   return shadow
 }

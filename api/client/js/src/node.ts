@@ -113,13 +113,13 @@ export function record(res: ServerResponse, recorder: Recorder, earlier: Fields,
 
   function take(args: unknown[]): Buffer {
     const bytes = bytesOf(args)
-    recorder.write(bytes)
+    if (!recorder.restarted) recorder.write(bytes)
     return bytes
   }
 
   /** noteHead is called before each write. Node sends the head in the encoding of a string that follows it at once, or else as Latin-1. */
   function noteHead([chunk, encoding]: unknown[]) {
-    if (headLeft) return
+    if (headLeft || recorder.restarted) return
     headLeft = true
     const isUTF8 = typeof chunk === "string" && chunk !== "" && (typeof encoding !== "string" || encoding === "utf8")
     const joined = isUTF8 && !held.length && !flushed && !res.chunkedEncoding && res.statusCode !== 204 && res.statusCode !== 304

@@ -31,6 +31,8 @@ export class Recorder {
   handlerFailed = false
   /** Says that the response is a timeout's, and that the handler has ended without one of its own. */
   timedOut = false
+  /** Says that the handler's own response has replaced a timeout's, whose remaining bytes must not be recorded. */
+  restarted = false
   /** Returns the bytes with which a header leaves. */
   bytesOfField: (value: string, name: string) => Uint8Array = bytesOfField
   readonly #lock: Lock
@@ -69,6 +71,7 @@ export class Recorder {
 
   /** restart drops a timeout's response, because the handler's own follows. */
   restart(): void {
+    this.restarted = true
     this.bytesOfField = bytesOfField
     this.#chunks = []
     this.#size = 0
