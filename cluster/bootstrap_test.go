@@ -57,6 +57,7 @@ func newCluster(t *testing.T) (leader *Node, followers []*Node) {
 	return formed(t, startAll(t, newHosts(t, 3, 3)))
 }
 
+// formed waits until the nodes are ready, and their leader knows that they are healthy.
 func formed(t *testing.T, nodes []*Node) (leader *Node, followers []*Node) {
 	t.Helper()
 	waitFor(t, "all nodes to be ready", func() bool {
@@ -72,6 +73,10 @@ func formed(t *testing.T, nodes []*Node) (leader *Node, followers []*Node) {
 	if leader == nil {
 		return formed(t, nodes)
 	}
+	// The leader learns only from its next ping that a follower hears it.
+	waitFor(t, "the leader to see its followers as healthy", func() bool {
+		return !slices.ContainsFunc(followers, func(n *Node) bool { return !leader.memberStatus(n.clusterView.self).Healthy })
+	})
 	return leader, followers
 }
 
