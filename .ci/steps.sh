@@ -167,6 +167,7 @@ race_packages() {
   left_out+=(internal/{durable,fairshare,fields,headerlimit,input,supervisor,words} test/repository)
   # These share little state, or take long. The stage long-race runs them.
   left_out+=(api/{backoffice,envelope,openapicheck,webhook} api/internal/{adminapi,codec,gatewayapi,tenantapi})
+  left_out+=(cluster/logstore cluster/internal/{rowstore,snapstore})
   left_out+=(cmd/syllecta cmd/syllecta/{bench,dev} cmd/syllecta/internal/{backupfile,bucket,server})
   left_out+=(cmd/syllecta/internal/cli/{backupcmd,clustercmd,nodecmd,deploycmd/internal/machine,deploycmd/internal/rollout})
   # These drive or check programs that are built without the race detector.

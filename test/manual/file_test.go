@@ -45,6 +45,7 @@ func (s *site) interrupt(command, text string) {
 
 // TestMachinesFile works through a bastion, on which the cluster's names mean nothing to the operator's machine.
 func TestMachinesFile(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, "node1", "node2", "node3")
 	s.sh(operator, `sudo sed -i /node/d /etc/hosts
 		printf 'Host bastion\nHostName 192.168.56.11\nHost node*\nProxyJump bastion\n' > .ssh/config

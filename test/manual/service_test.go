@@ -7,10 +7,12 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/test/internal/harness"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestMachinesService installs one node from its bundle, and tries what the unit and the commands on a node promise.
 func TestMachinesService(t *testing.T) {
+	testcluster.Nightly(t)
 	s := newSite(t, "node1")
 	s.install(currentPackage, "node1")
 	s.sh(operator, "syllecta cluster bundle node1; syllecta cluster bundle --dir other node1; scp tls/node1.tar node1:; scp other/node1.tar node1:other.tar")

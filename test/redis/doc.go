@@ -2,7 +2,7 @@
 // against Redis. It is a module of its own, so that the product does not depend on these libraries. A library that is not
 // installed is skipped, with one line that says how to install it.
 //
-//	go test .                                         # all
+//	go test . -run .                                  # all
 //	go test . -run Libraries/redlock -write-scripts   # prints the rows that the script table lacks
 //	go test . -run Failover -kills 100 -timeout 30m -v
 //

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 type library struct {
@@ -46,6 +48,7 @@ var refusedLibraries = []library{
 }
 
 func TestLibraries(t *testing.T) {
+	testcluster.Nightly(t)
 	skipMissing(t)
 	c := startCluster(t, "--raft-multiplier=10") // these tests count on a calm cluster
 	each := func(all []library, test func(library, *testing.T, *cluster)) {

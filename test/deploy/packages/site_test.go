@@ -27,6 +27,7 @@ func checkSite(t *testing.T, dir string) {
 }
 
 func TestSite(t *testing.T) {
+	testcluster.Nightly(t)
 	testcluster.Need(t, "python3", "node")
 	source := commitWorkingTree(t)
 	sh := newShell(t, "SOURCE="+source, "ONLY=site", "OUT=.")
