@@ -108,6 +108,7 @@ func (l *leadership) startLeaderLoop(ctx context.Context, duties []func(context.
 
 // leaderLoop does the leader's work until ctx ends.
 func (l *leadership) leaderLoop(ctx context.Context, duties []func(context.Context)) {
+	defer l.noteEnd(l.raft.CurrentTerm())
 	defer l.state.clock.runSlow()
 	if !l.recoveries.awaitPermission(ctx) || !l.establishLeadership(ctx) {
 		return
@@ -122,6 +123,14 @@ func (l *leadership) leaderLoop(ctx context.Context, duties []func(context.Conte
 		work.start(func() { duty(ctx) })
 	}
 	l.leaderTicks(ctx)
+}
+
+// noteEnd counts the end of a term as a lost leadership, unless this node has transferred it. That includes a term which
+// ended before this node could serve.
+func (l *leadership) noteEnd(term uint64) {
+	if l.transferredTerm.Load() != term {
+		l.starvation.losses.note()
+	}
 }
 
 // apply passes an entry to raft, unless this node has stepped down. Raft would reject the entry, too, but only after it has

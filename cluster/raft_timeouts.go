@@ -29,6 +29,7 @@ type starvation struct {
 	log     *slog.Logger
 	metrics *metrics
 	raft    *raft.Raft // set before watch
+	losses  lostLeaderships
 
 	mu   sync.Mutex // guards last
 	last time.Time  // when the process was last late by more than half an election timeout
@@ -87,12 +88,13 @@ func (s *starvation) electionTimeout() time.Duration {
 	return s.cfg.electionTimeout()
 }
 
-// adaptTimeouts sets raft's timeouts: longer ones while the process is starved, and otherwise the normal ones. A leader
-// always uses the normal timeouts, because longer ones would make it send heartbeats less often.
+// adaptTimeouts sets raft's timeouts: longer ones while the process is starved or keeps losing its leadership, and otherwise
+// the normal ones. A leader always uses the normal timeouts, because longer ones would make it send heartbeats less often.
 func (s *starvation) adaptTimeouts() {
 	heartbeat := s.cfg.heartbeatTimeout()
 	election := s.cfg.electionTimeout()
-	if s.isStarved() && s.raft.State() != raft.Leader {
+	holdsBack := s.isStarved() || s.losses.shouldYield()
+	if holdsBack && s.raft.State() != raft.Leader {
 		heartbeat *= starvedBackoff
 		election *= starvedBackoff
 	}

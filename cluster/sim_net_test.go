@@ -38,6 +38,7 @@ type simNet struct {
 	down     map[raft.ServerAddress]bool
 	deaf     map[raft.ServerAddress]bool
 	stuck    map[simLink]simStuck
+	lossy    map[raft.ServerAddress]bool
 	maxDelay time.Duration
 	snapshot time.Duration // what sending one takes besides
 	late     time.Duration // what every fourth message may take
@@ -63,6 +64,7 @@ func newSimNet(seed uint64) *simNet {
 		down:     make(map[raft.ServerAddress]bool),
 		deaf:     make(map[raft.ServerAddress]bool),
 		stuck:    make(map[simLink]simStuck),
+		lossy:    make(map[raft.ServerAddress]bool),
 		maxDelay: time.Millisecond,
 		random:   rand.New(rand.NewPCG(seed, 1)),
 		sent:     func(any) {},
@@ -74,6 +76,21 @@ func (n *simNet) cut(from, to raft.ServerAddress) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.cuts[simLink{from, to}] = true
+}
+
+// loseHalf loses half of the packets that a node sends. Its messages still arrive, because TCP sends them again.
+func (n *simNet) loseHalf(from raft.ServerAddress) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.lossy[from] = true
+}
+
+// retransmissionsLocked returns the delay of a message on a lossy link. TCP doubles its pause after each loss.
+func (n *simNet) retransmissionsLocked() (delay time.Duration) {
+	for pause := 200 * time.Millisecond; delay < time.Second && n.random.IntN(2) == 0; pause *= 2 {
+		delay += pause
+	}
+	return delay
 }
 
 // deafen loses the answers of others to what a node asks them beside raft, whose connections are other ones.
@@ -115,6 +132,7 @@ func (n *simNet) heal() {
 	clear(n.cuts)
 	clear(n.slow)
 	clear(n.deaf)
+	clear(n.lossy)
 }
 
 // setDown loses all messages from and to a node, whatever else is cut or healed.
@@ -179,6 +197,9 @@ func (n *simNet) travel(l simLink) bool {
 		if n.late > 0 && n.random.IntN(4) == 0 {
 			d = time.Duration(n.random.Int64N(int64(n.late)))
 		}
+	}
+	if n.lossy[l.from] {
+		d += n.retransmissionsLocked()
 	}
 	open := n.openLocked(l)
 	n.mu.Unlock()

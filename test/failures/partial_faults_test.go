@@ -30,9 +30,6 @@ type partialFault struct {
 
 	deposes bool // a leader with this fault must lose its leadership
 	fatal   bool // a node with this fault may exit
-	// reelects marks a limit that the manual lists: a leader with this fault may lose and win elections again and again, so
-	// no time can be stated for the service. The test then requires only what it requires after any fault.
-	reelects bool
 	// servesOnAll says that the cluster must serve even if all nodes have this fault.
 	servesOnAll bool
 }
@@ -56,7 +53,7 @@ var (
 		},
 		{name: "blocked log pipe", equip: blockedLogPipe, provoke: transferAwayAndBack, servesOnAll: true},
 		starvedCPU,
-		{name: "half of the sent packets lost", equip: onLink(loseSent), network: true, reelects: true},
+		{name: "half of the sent packets lost", equip: onLink(loseSent), network: true, deposes: true},
 		{name: "half of all packets lost", equip: onLink(loseBothWays), network: true, deposes: true},
 		{name: "cannot send", equip: onLink(cutSending), network: true, deposes: true},
 		{name: "cannot receive", equip: onLink(cutReceiving), network: true, deposes: true},

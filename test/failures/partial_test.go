@@ -161,14 +161,7 @@ func (s *service) breakNodes(nodes ...*harness.Node) {
 
 // survive breaks one node, and requires service through the others while the node stays broken.
 func (s *service) survive(broken *harness.Node, lasts time.Duration) {
-	leads := s.c.Leader() == broken
 	s.breakNodes(broken)
-	if leads && s.fault.reelects {
-		s.watch(lasts)
-		s.report(s.brokenAt, time.Now())
-		s.healAndVerify()
-		return
-	}
 	if s.fault.deposes {
 		s.awaitOtherLeader(broken)
 	}
