@@ -558,6 +558,7 @@ describe("a timeout", { concurrency: true }, () => {
   }
   const send = (url: string, key: string) => fetch(url, { method: "POST", headers: { "idempotency-key": key } })
   const patientMs = 60_000
+  const inSharedCallback = AsyncResource.bind((action: () => unknown) => action())
 
   /** overtake repeats a request with longer timeouts until one fires after the handler has begun: a claim can be slow. */
   async function overtake(serve: (typeof servers)[string], options: Options, work: Work) {
@@ -671,8 +672,9 @@ describe("a timeout", { concurrency: true }, () => {
       "express: a response in parts": () =>
         timeOutInExpress(async (_, res) => {
           res.status(201).type("json").write('{"paid":')
+          inSharedCallback(() => res.write("true"))
           await once(res, "close")
-          res.end("true}")
+          res.end("}")
         }),
       "fastify: a reply": () => timeOutInFastify((reply) => reply.code(201).send(paid)),
       "fastify: a returned value": () =>
@@ -700,10 +702,21 @@ describe("a timeout", { concurrency: true }, () => {
       })
     }
 
-    test("express: a handler can end its own 503 that a shared callback has begun", async () => {
-      const inSharedCallback = AsyncResource.bind((action: () => void) => action())
-      const app = quietExpress().use(forExpress(syllecta, options))
+    test("express: a response without headers is saved", async () => {
+      const { url, key } = await timeOutInExpress((_, res) => void res.status(204).end())
+      await untilKey(key, "completed")
+
+      assert.equal((await send(url, key)).status, 204)
+    })
+  })
+
+  // These responses begin outside the handler's async context, as a timeout's does.
+  describe("is not confused with the handler's own response from a shared callback", { concurrency: true }, () => {
+    test("express: the handler ends it, and a logger reads its status", async () => {
+      let logged = 0
+      const app = quietExpress().use(forExpress(syllecta, defaults))
       app.post("/", async (_, res) => {
+        res.on("finish", () => (logged = res.statusCode))
         inSharedCallback(() => res.status(503).write("bu"))
         await sleep(1)
         res.end("sy")
@@ -712,6 +725,36 @@ describe("a timeout", { concurrency: true }, () => {
       const response = await send(await listen(app), newKey())
 
       assert.equal(await response.text(), "busy")
+      await until(() => logged)
+      assert.equal(logged, 503)
+    })
+
+    test("express: the connection closes if the handler breaks it off", async () => {
+      const app = quietExpress().use(forExpress(syllecta, defaults))
+      app.post("/", async (_, res) => {
+        inSharedCallback(() => res.status(503).write("bu"))
+        await sleep(1)
+        res.status(500).json({})
+      })
+      const url = await listen(app)
+
+      const reading = post(url, newKey(), { signal: AbortSignal.timeout(patientMs) }).then((response) => response.text())
+
+      await assert.rejects(reading, TypeError)
+    })
+
+    test("fastify: a 429 frees the key, whatever the handler returns", async () => {
+      const key = newKey()
+      const app = fastify().register(forFastify(syllecta, defaults))
+      app.post("/", async (_, reply) => {
+        inSharedCallback(() => reply.code(429).send("slow down"))
+        return { paid: false }
+      })
+
+      const response = await send(await serveFastify(app), key)
+
+      assert.equal(response.status, 429)
+      await untilKey(key, "absent")
     })
   })
 

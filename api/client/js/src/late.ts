@@ -19,6 +19,8 @@ const current = new AsyncLocalStorage<Call>()
 /** The handler that each request has reached last. */
 const reached = new WeakMap<object, Call>()
 const watched = new WeakSet<object>()
+/** The response of each protected request, and what to do once its author has called end. */
+const responses = new WeakMap<object, { res: ServerResponse; afterEnd?: () => void }>()
 
 /** call runs a handler of a request. */
 export function call<T>(request: object, handler: () => T): T {
@@ -33,6 +35,7 @@ export function call<T>(request: object, handler: () => T): T {
     throw error
   }
   reached.set(request, own)
+  watchEnd(request)
   try {
     const result = (own.result = current.run(own, handler))
     // The framework gets the new promise, so that a rejection which it ignores still counts as unhandled.
@@ -57,18 +60,33 @@ export function watch<Handler extends (...args: never[]) => unknown>(handler: Ha
   return proxy
 }
 
+/** watchEnd wraps the outermost method end of the response. Middleware such as compression calls the inner ones only later. */
+function watchEnd(request: object): void {
+  const response = responses.get(request)
+  if (!response || watched.has(response.res.end)) return
+  const { res } = response
+  const { end } = res
+  res.end = (...args: unknown[]) => {
+    const result = Reflect.apply(end, res, args)
+    response.afterEnd?.()
+    return result
+  }
+  watched.add(res.end)
+}
+
 /** Late adapts a framework to a handler that responds after a timeout. */
 export interface Late {
   /** Says for sure that a timeout has fired. */
   timedOut(): boolean
   /** Says whether a handler that has returned this has ended, because the framework makes the response of it. */
   endsWith?(result: unknown): boolean
-  /** Is called once the timeout's response has begun. What the handler writes to res or to shadow from then on is only saved. */
+  /** Is called once the timeout's response is complete. What the handler writes to res or to shadow from then on is only saved. */
   diverted?(shadow: ServerResponse): { returned(value: unknown): void; responding(): boolean }
 }
 
 /** overtaking returns the argument of record that tells a timeout's response from the handler's, and holds the key after it. */
 export function overtaking(request: object, res: ServerResponse, recorder: Recorder, late: Late): (status: number) => boolean {
+  responses.set(request, { res })
   return (status) => {
     const handler = reached.get(request)
     recorder.handlerFailed = handler?.state === "failed"
@@ -78,18 +96,25 @@ export function overtaking(request: object, res: ServerResponse, recorder: Recor
     if (!mayBeTimeout(status) || !(likely || (foreign && handler.state === "running"))) return false
 
     recorder.lapseAfter()
-    // This handler outlives the timeout, even if it ends before the timeout's response has closed.
-    const overtaken = handler.state === "running" ? handler : undefined
     let closed = false
     const beginDiverting = () => {
       const shadow = divert(res, recorder, diversionRule(request, () => closed))
       return { shadow, framework: late.diverted?.(shadow) }
     }
-    // A timeout that the handler itself has started cannot be told from the handler, so its response must close first.
-    const diversion = foreign ? current.run(handler, beginDiverting) : undefined
+    let diversion: ReturnType<typeof beginDiverting> | undefined
+    /** The handler that was running when the diversion began early. It may end before hold is called. */
+    let overtaken: Call | undefined
+    // A timeout's response can take a while to close, for example behind compression, and the handler may respond meanwhile.
+    responses.get(request)!.afterEnd = () => {
+      const last = reached.get(request)!
+      const isTimeouts = likely && current.getStore() !== last
+      if (diversion || !isTimeouts) return
+      diversion = current.run(last, beginDiverting)
+      if (last.state === "running") overtaken = last
+    }
     const hold = () => {
       closed = true
-      const { shadow, framework } = diversion ?? beginDiverting()
+      const { shadow, framework } = (diversion ??= beginDiverting())
       const follow = (ended?: Call) => {
         const last = reached.get(request)! // middleware may have called the next handler meanwhile
         if (last.state === "running") return void (last.onEnd = () => follow(last))
@@ -116,17 +141,16 @@ export function overtaking(request: object, res: ServerResponse, recorder: Recor
 
 /**
  * diversionRule returns a function that says whether the use of a member of the response belongs to the handler's second response.
- * Once the first response has closed, every use does. That can take a while, for example behind compression. Until then, only the
- * handler's uses do, and its body only after it has set a header: the first response may be its own after all, and must still end.
+ * Once the first response has closed, every use does. Until then, loggers and other middleware must still see the first one.
  */
 function diversionRule(request: object, isClosed: () => boolean): (member: string) => boolean {
-  let hasSetHeader = false
+  let handlerHasBegun = false
   return (member) => {
-    if (isClosed()) return true
-    if (current.getStore() !== reached.get(request)) return false
-    hasSetHeader ||= ["setHeader", "appendHeader", "writeHead"].includes(member)
-    const sendsBody = member === "write" || member === "end"
-    return hasSetHeader || !sendsBody
+    const isHandlers = current.getStore() === reached.get(request)
+    handlerHasBegun ||= isHandlers
+    // The rest of the body may come from a callback that has lost the handler's context.
+    const continuesBody = handlerHasBegun && (member === "write" || member === "end")
+    return isClosed() || isHandlers || continuesBody
   }
 }
 
