@@ -123,7 +123,7 @@ func (p *Pair) LoseNextResponse(t *testing.T) {
 
 // NewWebhookPair returns a pair whose nodes have the sources stripe/default and square/two. Only the leader has a vault with
 // the key-encryption key, which a node needs to decrypt the sources' secrets.
-func NewWebhookPair(t *testing.T, mode api.FollowerMode, changes ...func(*api.Config)) *Pair {
+func NewWebhookPair(t *testing.T, mode api.FollowerMode) *Pair {
 	t.Helper()
 	p := NewPair(t, mode)
 	p.LeaderAPI.Gateway.Vault = envelope.NewVault(KEKs(t))
