@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -65,11 +66,24 @@ func (f *simFaults) breakOneForGood() {
 	names := slices.Sorted(maps.Keys(simLastingFaults))
 	fault := names[f.random.IntN(len(names))]
 	f.count["lasting "+fault]++
+	f.awaitNewEntryEverywhere()
 	broken := f.healthyLeader()
 	if f.random.IntN(4) == 0 { // a broken leader is the harder case
 		broken = f.others(broken)[0]
 	}
 	f.checkServiceDespite(fault, broken)
+}
+
+// awaitNewEntryEverywhere waits until all nodes have applied an entry that none has yet. A node with an interrupted restore
+// looks healthy until such an entry reaches it. It then exits and restarts, which would be a second fault.
+func (f *simFaults) awaitNewEntryEverywhere() {
+	f.t.Helper()
+	var last uint64
+	for _, s := range f.nodes {
+		last = max(last, s.process.Load().raft.LastIndex())
+	}
+	lacksIt := func(s *simNode) bool { return s.process.Load().State.applied.get() <= last }
+	f.eventually(time.Minute, "new entry on all nodes", func() bool { return !slices.ContainsFunc(f.nodes, lacksIt) })
 }
 
 // checkServiceDespite breaks a node, and checks the rule for a lasting fault. It repairs the node only afterwards.
@@ -92,10 +106,30 @@ func (c *simCluster) checkServiceDespite(fault string, broken *simNode) {
 		}
 		servingSince = time.Now()
 		if time.Since(began) > simServiceWithin {
-			c.t.Fatalf("%s is broken (%s), and the others do not serve after %v: %v", broken.id, fault, simServiceWithin, err)
+			c.t.Fatalf("%s is broken (%s), and the others do not serve after %v: %v\n%s",
+				broken.id, fault, simServiceWithin, err, c.describeNodes())
 		}
 	}
 	c.t.Logf("%s is broken (%s), and the others serve after %v", broken.id, fault, servingSince.Sub(began).Round(simServicePause))
+}
+
+// describeNodes returns a line about each running node, because a random history cannot be repeated exactly.
+func (c *simCluster) describeNodes() string {
+	var lines strings.Builder
+	for _, s := range c.nodes {
+		n := s.process.Load()
+		if n == nil {
+			continue
+		}
+		_, leader := n.raft.LeaderWithID()
+		failedChecks := slices.DeleteFunc(n.Readiness(), func(c Check) bool { return c.OK })
+		fmt.Fprintf(&lines, "%s: %v in term %d under %q, last index %d, failed checks %v\n",
+			s.id, n.raft.State(), n.raft.CurrentTerm(), leader, n.raft.LastIndex(), failedChecks)
+		if len(n.Fatal()) > 0 {
+			fmt.Fprintf(&lines, "%s has failed: %v\n", s.id, <-n.Fatal())
+		}
+	}
+	return lines.String()
 }
 
 // repair ends any lasting fault. A node that has failed starts again.
