@@ -145,7 +145,7 @@ func TestMachinesFileOfARelease(t *testing.T) {
 	stop := s.startTraffic()
 
 	before := s.onEach(threeMachines, showProcess+showSums)
-	s.refuses(operator, upWithFile, "cluster up admin@node1 admin@node2 admin@node3")
+	s.refuses(operator, upWithFile, "cluster up USER@HOST1 USER@HOST2 USER@HOST3")
 	s.contains(s.sh(operator, "echo 'max_feature_level = 7' > tls/syllecta.toml; "+upWithFile+" "+threeLogins+"; rm tls/syllecta.toml"),
 		"ignore its max_feature_level", "would bootstrap an empty cluster", "keeps OTHER")
 	file := s.sh(operator, "cat cluster.toml")
