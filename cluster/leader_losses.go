@@ -6,11 +6,11 @@ import (
 )
 
 const (
-	// lossWindow is the longest pause between two lost leaderships of one series.
+	// lossWindow is how long a node remembers that it has lost its leadership. After that time, it counts from zero again.
 	lossWindow = 30 * time.Second
-	// firstYieldingLoss and lastYieldingLoss are the losses of a series after which a node lets the others go first. A single
-	// loss changes nothing, because the longer wait would also delay the next failover. A node that keeps winning despite the
-	// wait has no fit rival, so further waiting would only prolong each outage.
+	// A node lets the others go first from its second to its fourth loss in a row. A single loss changes nothing, because the
+	// longer wait would also delay the next failover. If the node keeps winning despite the wait, probably no other node can
+	// lead, so further waiting would only prolong each outage.
 	firstYieldingLoss = 2
 	lastYieldingLoss  = 4
 )
