@@ -4,10 +4,14 @@ package manual
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"regexp"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 
+	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -23,12 +27,28 @@ func TestTutorial(t *testing.T) {
 	if printed[0] == "" || printed[0] != printed[len(printed)-1] {
 		t.Errorf("the README's command printed %q, want the same line first and last", printed)
 	}
+	sendWebhookOfREADME(t, l, readme)
 	l.follow(lessonFile(t, "docs/TUTORIAL.md"))
 
 	b := l.signIn("Duplicates stopped")
 	b.click("Records", "Completed")
 	b.click("Completed", `>order-3</a><small>[^\n]*May have run twice`)
 	b.click("order-4", `May have run twice.*The previous holder was.*Fence.*"charge":`)
+}
+
+// sendWebhookOfREADME runs the README's commands for the gateway, with a handler at their callback URL.
+func sendWebhookOfREADME(t *testing.T, l *lesson, readme string) {
+	var delivered atomic.Bool
+	handler := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { delivered.Store(true) }))
+	t.Cleanup(handler.Close)
+
+	commands := l.find(readme, "(?s)## Webhook gateway\n.*?```sh\n(.*?)```")
+	own := strings.NewReplacer("http://127.0.0.1:8000", handler.URL, "go run ./cmd/syllecta", strconv.Quote(harness.Binary()))
+	// A step is repeated if the cluster has no leader, so each command is its own step.
+	for command := range strings.Lines(own.Replace(commands)) {
+		l.run(command, "…")
+	}
+	testcluster.Eventually(t, "the README's test event reaches the handler", delivered.Load, func() string { return l.read(l.shellLog) })
 }
 
 func TestTutorialShowsTheCodeThatRuns(t *testing.T) {

@@ -155,6 +155,7 @@ nav:
       - Metrics: reference/metrics.md
       - Warnings: reference/warnings.md
       - Partial failures: reference/partial-failures.md
+      - Idempotency edge cases: reference/idempotency.md
       - Exit codes: reference/exit-codes.md
       - Performance: PERFORMANCE.md
   - Releases:
