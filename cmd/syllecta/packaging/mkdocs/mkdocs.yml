@@ -152,6 +152,7 @@ nav:
       - Commands: reference/commands.md
       - Node settings: reference/settings.md
       - Limits and defaults: reference/limits.md
+      - Webhook details: reference/webhook-details.md
       - Metrics: reference/metrics.md
       - Warnings: reference/warnings.md
       - Partial failures: reference/partial-failures.md
