@@ -58,6 +58,8 @@ type site struct {
 	dir      string
 	machines []string
 	scripts  atomic.Int32 // how many have run
+	// withoutRoot makes commands run as admin on the nodes, too.
+	withoutRoot bool
 }
 
 // newSite boots the operator's machine and the named ones, which have only Debian. The operator has installed the package, has
@@ -257,7 +259,7 @@ func (s *site) log(machine string) string {
 func (s *site) try(machine, commands string) (string, error) {
 	s.t.Helper()
 	script, shell := fmt.Sprint(scriptsDir, "/", s.scripts.Add(1)), "sudo -i bash"
-	if machine == operator {
+	if machine == operator || s.withoutRoot {
 		shell = "bash"
 	}
 	s.write(machine, script, []byte(commands+"\n"))

@@ -110,6 +110,9 @@ nav:
   - Deployment:
       - Size a cluster: tasks/sizing.md
       - Install Syllecta: tasks/install.md
+      - Start a cluster by hand: tasks/three-nodes.md
+      - Install without a Debian package: tasks/install-without-package.md
+      - Install with Ansible or other tools: tasks/install-with-bundles.md
       - Deploy on Kubernetes: KUBERNETES.md
       - Set up a load balancer: tasks/load-balancer.md
       - Configure a cluster: tasks/configure.md
