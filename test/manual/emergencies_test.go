@@ -188,15 +188,28 @@ func TestEmergencyDiskFull(t *testing.T) {
 	s.sh("node1", `mkdir /var/lib/syllecta/backups
 		head -c $(( $(df -B1 --output=avail /var/lib/syllecta | tail -n 1) - (8 << 20) )) /dev/zero > /var/lib/syllecta/backups/old.snapshot`)
 	s.awaitClaim(http.StatusInsufficientStorage)
-	s.emergency("disk-full").run()
-	s.awaitClaim(http.StatusOK)
+	s.recoverAndLimitShop(s.emergency("disk-full"), "10GB")
 }
 
 func TestEmergencyMemoryFull(t *testing.T) {
 	s := newSiteWithCluster(t, 1)
 	s.sh("node1", "echo SYLLECTA_MEMORY_LIMIT_BYTES=8MiB > /etc/default/syllecta; systemctl restart --no-block syllecta")
 	s.awaitClaim(http.StatusInsufficientStorage)
-	s.emergency("memory-full", `uses \d+`, `"budgetBytes":\d+`).run()
+	s.recoverAndLimitShop(s.emergency("memory-full", `uses \d+`, `"budgetBytes":\d+`), "200MB")
+}
+
+// recoverAndLimitShop follows a page that ends a shortage, limits the tenant's storage, and removes that limit again. It replaces
+// the page's limit by one that a single lock exceeds.
+func (s *site) recoverAndLimitShop(p *manualPage, limit string) {
+	s.t.Helper()
+	p.putIn("--max-stored-bytes "+limit, "--max-stored-bytes 10B")
+	p.runUntil("Limit the tenant")
+	s.awaitClaim(http.StatusOK)
+
+	p.runUntil("Remove the limit")
+	s.awaitClaim(http.StatusTooManyRequests)
+
+	p.run()
 	s.awaitClaim(http.StatusOK)
 }
 

@@ -160,6 +160,7 @@ nav:
       - Warnings: reference/warnings.md
       - Partial failures: reference/partial-failures.md
       - Idempotency edge cases: reference/idempotency.md
+      - Operating details: reference/operating-details.md
       - Exit codes: reference/exit-codes.md
       - Performance: PERFORMANCE.md
   - Releases:
