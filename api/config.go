@@ -182,7 +182,7 @@ func (c Config) validate() error {
 			errs = append(errs, fmt.Errorf(format, args...))
 		}
 	}
-	check(c.Gatherer != nil, "a registerer that cannot gather needs a gatherer beside it")
+	check(c.Gatherer != nil, "a Gatherer is required if the Registerer is not also a Gatherer")
 	errs = append(errs, CheckTokens(c.AdminToken, c.OperatorToken))
 	check(c.MaxRecordBodyBytes > 0 && c.MaxRecordBodyBytes <= fsm.MaxBodyBytes,
 		"the body limit %d is not between 1 and %d bytes", c.MaxRecordBodyBytes, fsm.MaxBodyBytes)
@@ -194,14 +194,15 @@ func (c Config) validate() error {
 		"the default lease %s is not between %s and %s", c.DefaultLease,
 		fsm.MinLeaseMs*time.Millisecond, fsm.MaxLeaseMs*time.Millisecond)
 	check(c.Followers == FollowersRedirect || c.Followers == FollowersForward,
-		"the followers' mode %q is neither %q nor %q", c.Followers, FollowersRedirect, FollowersForward)
+		"unknown follower mode %q; use %q or %q", c.Followers, FollowersRedirect, FollowersForward)
 	check(c.RequestTimeout > 0, "the request timeout %s is not positive", c.RequestTimeout)
-	check(c.LeaderWait > 0, "the wait for a leader %s is not positive", c.LeaderWait)
-	check(c.SessionIdle > 0, "the idle time of a session %s is not positive", c.SessionIdle)
+	check(c.LeaderWait > 0, "the leader wait time %s is not positive", c.LeaderWait)
+	check(c.SessionIdle > 0, "the session idle timeout %s is not positive", c.SessionIdle)
 	check(c.MaxConnections > 0, "the connection limit %d is not positive", c.MaxConnections)
-	check(c.FailedAuthPerSecond <= maxRate, "more than %d refused credentials per second", maxRate)
+	check(c.FailedAuthPerSecond <= maxRate,
+		"the limit of %d failed authentications per second is above the maximum of %d", c.FailedAuthPerSecond, maxRate)
 	check(c.RequestsPerAddress >= 0 && c.RequestsPerAddress <= maxRate,
-		"the requests per address %d are not between 0 and %d per second", c.RequestsPerAddress, maxRate)
+		"the limit of %d requests per second for each address is not between 0 and %d", c.RequestsPerAddress, maxRate)
 	check(c.TLS == nil || len(c.TLS.Certificates) > 0 || c.TLS.GetCertificate != nil, "TLS has no certificate")
 	return errors.Join(errs...)
 }

@@ -33,22 +33,22 @@ func TestConfig(t *testing.T) {
 	}
 	reg := prometheus.NewRegistry()
 	for detail, cfg := range map[string]api.Config{
-		"shorter than 16 bytes":  {AdminToken: "123456789012345"},
-		"cannot be sent":         {AdminToken: "1234567890123456 "},
-		"body limit":             {MaxRecordBodyBytes: 1<<20 + 1},
-		"maximum TTL":            {MaxRecordTTL: 11 * 366 * 24 * time.Hour},
-		"default TTL":            {DefaultTTL: 31 * 24 * time.Hour},
-		"default lease":          {DefaultLease: time.Millisecond},
-		"followers' mode":        {Followers: "proxy"},
-		"request timeout":        {RequestTimeout: -1},
-		"wait for a leader":      {LeaderWait: -1},
-		"connection limit":       {MaxConnections: -1},
-		"refused credentials":    {FailedAuthPerSecond: 1_000_001},
-		"requests per address":   {RequestsPerAddress: -1},
-		"between 0 and 1000000":  {RequestsPerAddress: 1_000_001},
-		"TLS has no certificate": {TLS: &tls.Config{}},
-		"needs a gatherer":       {Metrics: prometheus.WrapRegistererWith(nil, reg)},
-		"not between 1 and 1048": {MaxRecordBodyBytes: -1},
+		"shorter than 16 bytes":                {AdminToken: "123456789012345"},
+		"not allowed in a bearer token":        {AdminToken: "1234567890123456 "},
+		"body limit":                           {MaxRecordBodyBytes: 1<<20 + 1},
+		"maximum TTL":                          {MaxRecordTTL: 11 * 366 * 24 * time.Hour},
+		"default TTL":                          {DefaultTTL: 31 * 24 * time.Hour},
+		"default lease":                        {DefaultLease: time.Millisecond},
+		"follower mode":                        {Followers: "proxy"},
+		"request timeout":                      {RequestTimeout: -1},
+		"leader wait time":                     {LeaderWait: -1},
+		"connection limit":                     {MaxConnections: -1},
+		"failed authentications":               {FailedAuthPerSecond: 1_000_001},
+		"requests per second for each address": {RequestsPerAddress: -1},
+		"between 0 and 1000000":                {RequestsPerAddress: 1_000_001},
+		"TLS has no certificate":               {TLS: &tls.Config{}},
+		"a Gatherer is required":               {Metrics: prometheus.WrapRegistererWith(nil, reg)},
+		"not between 1 and 1048":               {MaxRecordBodyBytes: -1},
 	} {
 		if _, err := api.New(cfg); err == nil || !strings.Contains(err.Error(), detail) {
 			t.Errorf("%s: %v", detail, err)

@@ -76,7 +76,7 @@ func TestEveryRouteAsksForItsRole(t *testing.T) {
 func TestTrailingSlash(t *testing.T) {
 	t.Parallel()
 	s := apitest.NewEventNode(t).Server
-	for path, want := range map[string]string{"/v1/record/": `did you mean /v1/record?"`, "/v1/nothing/": `no such path"`} {
+	for path, want := range map[string]string{"/v1/record/": `did you mean /v1/record?"`, "/v1/nothing/": `unknown path"`} {
 		if w := apitest.Call(t, s, "POST", path, "{}"); w.Code != 404 || !strings.Contains(w.Body.String(), want) {
 			t.Errorf("%s: %d %s", path, w.Code, w.Body)
 		}

@@ -75,9 +75,9 @@ func TestValuesInAnySpelling(t *testing.T) {
 		{"GET", "/v1/record?scope=s&key=123456789012345678901234567890", "", 200, `"completed"`},
 		{"POST", "/v1/record", `{"scope":"s","key":20.10}`, 400, "put it in quotes"},
 		{"DELETE", "/v1/record", `{"scope":"s","key":1e3}`, 400, "put it in quotes"},
-		{"POST", "/v1/record", `{"scope":"s","key":"k","ttlSeconds":30.000}`, 400, "decimals or thousands"},
+		{"POST", "/v1/record", `{"scope":"s","key":"k","ttlSeconds":30.000}`, 400, "three digits is ambiguous"},
 		{"POST", "/v1/keys", `{"expiresAt":"2100-12-25 10:00"}`, 201, `"expiresAt":"2100-12-25T10:00:00.000Z"`},
-		{"GET", "/v1/events?from=12/01/2026", "", 400, "write the year first"},
+		{"GET", "/v1/events?from=12/01/2026", "", 400, "put the year first"},
 		{"GET", "/v1/usage?from=2026/1/2&to=2026/1/3", "", 200, `"days":[]`},
 	} {
 		wantTyped(t, s, key, c.method, c.target, c.body, c.status, c.text)
@@ -95,8 +95,8 @@ func TestFiltersInAnySpelling(t *testing.T) {
 		"from=" + url.QueryEscape(last.Format(time.DateTime)):            {"i1", ""},
 		"from=" + last.In(time.FixedZone("", 3600)).Format(time.RFC3339): {"i1", ""},
 		"provider=stripe&status=held":                                    {"", ""},
-		"provider=strpie":                                                {"", `there is no provider "strpie"`},
-		"provider=stripe&source=ci":                                      {"", `the tenant has no source "ci" of stripe`},
+		"provider=strpie":                                                {"", `unknown provider "strpie"`},
+		"provider=stripe&source=ci":                                      {"", `the tenant has no source "ci" for the provider stripe`},
 	} {
 		var page types.EventPage
 		w := wantTyped(t, n.Server, n.Key, "GET", "/v1/events?"+query, "", 200, "")
@@ -111,7 +111,7 @@ func TestFiltersInAnySpelling(t *testing.T) {
 			t.Errorf("%s: %q, %q", query, ids, page.Note)
 		}
 	}
-	wantTyped(t, n.Server, n.Key, "POST", "/v1/replays", `{"provider":"strpie","status":"failed"}`, 200, "there is no provider")
+	wantTyped(t, n.Server, n.Key, "POST", "/v1/replays", `{"provider":"strpie","status":"failed"}`, 200, "unknown provider")
 }
 
 func TestSecretsAsTheyArePasted(t *testing.T) {

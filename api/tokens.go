@@ -16,7 +16,7 @@ func (s *Server) SetTokens(admin, operator string) error {
 	// The function New has turned the Backoffice on or off, depending on whether there was an admin token. That cannot
 	// change later.
 	if (admin != "") != s.pipeline.HasAdminToken() {
-		return errors.New("only a new server can turn the admin API on or off")
+		return errors.New("enabling or disabling the admin API requires a restart")
 	}
 	s.pipeline.SetTokens(admin, operator)
 	return nil
@@ -28,9 +28,9 @@ func CheckTokens(admin, operator string) error {
 	switch {
 	case operator == "":
 	case admin == "":
-		errs = append(errs, errors.New("the operator token needs an admin token beside it, without which the admin API is off"))
+		errs = append(errs, errors.New("the operator token requires an admin token, because the admin API is disabled without one"))
 	case operator == admin:
-		errs = append(errs, errors.New("the operator token is the same as the admin token; make another one"))
+		errs = append(errs, errors.New("the operator token is the same as the admin token; generate a different one"))
 	}
 	return errors.Join(errs...)
 }
@@ -41,7 +41,7 @@ func checkToken(what, token string) error {
 		errs = append(errs, fmt.Errorf("the %s is shorter than %d bytes", what, MinAdminTokenBytes))
 	}
 	if strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r == ',' || r > '~' }) {
-		errs = append(errs, fmt.Errorf("the %s has characters that cannot be sent after Bearer", what))
+		errs = append(errs, fmt.Errorf("the %s contains characters that are not allowed in a bearer token", what))
 	}
 	return errors.Join(errs...)
 }

@@ -48,7 +48,7 @@ func TestRefusedTokensLeaveTheOldOnes(t *testing.T) {
 	for _, c := range []struct{ admin, operator, want string }{
 		{"short", "", "shorter than"},
 		{"one-token-for-both", "one-token-for-both", "the same as"},
-		{"", "", "on or off"},
+		{"", "", "requires a restart"},
 	} {
 		if err := s.SetTokens(c.admin, c.operator); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%q and %q: got %v, want %q", c.admin, c.operator, err, c.want)

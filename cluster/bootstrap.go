@@ -117,11 +117,12 @@ func (m *membership) initialVoters() (voters []raft.Server, reason string) {
 	for id, meta := range m.gossip.members() {
 		switch {
 		case meta.HasState:
-			return nil, fmt.Sprintf("%s is a member of a cluster already; waiting to join it", id)
+			return nil, fmt.Sprintf("%s is already a member of a cluster; waiting to join it", id)
 		case meta.Expect == 0 || meta.NonVoter:
 			continue // that node only joins an existing cluster
 		case meta.Expect != expect:
-			return nil, fmt.Sprintf("%s expects %d nodes, this one %d: set the same number on all", id, meta.Expect, expect)
+			return nil, fmt.Sprintf("%s has --bootstrap-expect %d, but this node has %d; set the same number on all nodes",
+				id, meta.Expect, expect)
 		}
 		voters = append(voters, raft.Server{ID: id, Address: raft.ServerAddress(meta.RaftAddr)})
 	}
@@ -133,8 +134,8 @@ func (m *membership) initialVoters() (voters []raft.Server, reason string) {
 		return nil, "looking for an existing cluster"
 	}
 	if who, met := m.bootstrap.anyInCluster(); met {
-		return nil, fmt.Sprintf("waiting to join cluster %s, which %s belongs to; if that cluster is gone for good, restart "+
-			"this node without its address", who.ClusterID, who.NodeID)
+		return nil, fmt.Sprintf("waiting to join cluster %s, which %s belongs to; if that cluster no longer exists, "+
+			"remove that node's address from --join and restart this node", who.ClusterID, who.NodeID)
 	}
 	slices.SortFunc(voters, func(a, b raft.Server) int { return cmp.Compare(a.ID, b.ID) })
 	return voters, ""
@@ -142,7 +143,7 @@ func (m *membership) initialVoters() (voters []raft.Server, reason string) {
 
 // whyNotExpected explains why a bootstrap waits, if gossip has found another number of nodes than the expected one.
 func (m *membership) whyNotExpected(found int) string {
-	reason := fmt.Sprintf("%d of %d expected nodes are here", found, m.cfg.BootstrapExpect)
+	reason := fmt.Sprintf("found %d of %d expected nodes", found, m.cfg.BootstrapExpect)
 	rejected := m.bootstrap.describeRejected()
 	switch {
 	case found > m.cfg.BootstrapExpect:
@@ -150,7 +151,8 @@ func (m *membership) whyNotExpected(found int) string {
 	case rejected == "":
 		_, raftPort, _ := net.SplitHostPort(m.cfg.RaftAdvertise) // Config.validate has checked the addresses
 		_, gossipPort, _ := net.SplitHostPort(cmp.Or(m.cfg.GossipAdvertise, m.cfg.GossipAddr))
-		reason += fmt.Sprintf("; if the others run, open the gossip port %s for TCP and UDP, and Raft's port %s", gossipPort, raftPort)
+		reason += fmt.Sprintf("; if the others are running, open the gossip port %s for TCP and UDP, and the Raft port %s",
+			gossipPort, raftPort)
 	}
 	if rejected != "" {
 		reason += "; not counted: " + rejected
@@ -179,7 +181,7 @@ func (m *membership) askInitialVoters(ctx context.Context, voters []raft.Server,
 		if v.ID == m.clusterView.self {
 			reply = m.answerBootstrap(request)
 		} else if err := m.handshake.ask(ctx, located(v.ID, v.Address), methodBootstrap, request, &reply); err != nil {
-			return fmt.Sprintf("%s does not answer: %v", v.ID, err)
+			return fmt.Sprintf("%s does not respond: %v", v.ID, err)
 		}
 		if !reply.Agreed {
 			return fmt.Sprintf("%s does not agree: %s", v.ID, reply.Reason)
@@ -200,17 +202,17 @@ func (m *membership) clusterToBootstrap() string {
 // it saves its agreement.
 func (m *membership) answerBootstrap(request BootstrapRequest) BootstrapReply {
 	if m.clusterView.hasState() {
-		return BootstrapReply{Reason: "it is a member of a cluster already"}
+		return BootstrapReply{Reason: "it is already a member of a cluster"}
 	}
 	own, reason := m.initialVoters()
 	if reason != "" {
 		return BootstrapReply{Reason: reason}
 	}
 	if !slices.Equal(ids(own), request.Voters) {
-		return BootstrapReply{Reason: fmt.Sprintf("it sees %v", ids(own))}
+		return BootstrapReply{Reason: fmt.Sprintf("it found a different set of voters: %v", ids(own))}
 	}
 	if len(request.ClusterID) == 0 || len(request.ClusterID) > fsm.MaxNameBytes {
-		return BootstrapReply{Reason: "the request names no valid cluster id"}
+		return BootstrapReply{Reason: "the request has no valid cluster id"}
 	}
 
 	binding := m.handshake.binding

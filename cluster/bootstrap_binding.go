@@ -44,10 +44,10 @@ func openClusterBinding(dir, clusterName string) (*clusterBinding, error) {
 	b.path = filepath.Join(dir, clusterFile)
 	err := readDocument(b.path, &b.kept)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read this node's cluster: %w", err)
+		return nil, fmt.Errorf("read this node's cluster membership: %w", err)
 	}
 	if kept := b.kept.ClusterName; kept != "" && kept != clusterName {
-		return nil, fmt.Errorf("this data directory belongs to cluster %q, not %q: use its own name, or another directory",
+		return nil, fmt.Errorf("this data directory belongs to cluster %q, not %q; correct --cluster-name, or use another directory",
 			kept, clusterName)
 	}
 	return b, nil
@@ -100,11 +100,11 @@ func (b *clusterBinding) objection(clusterID string, voters []raft.ServerID) err
 	case kept.InitialVoters == nil:
 		return fmt.Errorf("it belongs to cluster %s", kept.ClusterID)
 	case !slices.Equal(kept.InitialVoters, voters):
-		return fmt.Errorf("it has agreed to %v: run just these until they have bootstrapped a cluster; if they never can, "+
-			"empty its data directory", kept.InitialVoters)
+		return fmt.Errorf("it has already agreed to bootstrap with %v; run only these nodes until the cluster exists, "+
+			"or empty its data directory if that is no longer possible", kept.InitialVoters)
 	case kept.ClusterID != clusterID:
-		return fmt.Errorf("it has agreed to cluster %s with the same nodes; if %s has lost its disk since, empty the data "+
-			"directories of all of them", kept.ClusterID, kept.InitialVoters[0])
+		return fmt.Errorf("it has already agreed to bootstrap cluster %s with the same nodes; if %s has since lost its disk, "+
+			"empty the data directories of all these nodes", kept.ClusterID, kept.InitialVoters[0])
 	}
 	return nil
 }
@@ -117,7 +117,7 @@ func (b *clusterBinding) join(clusterName, clusterID string) error {
 		return nil
 	}
 	if b.kept.ClusterID != "" && b.kept.ClusterID != clusterID {
-		return fmt.Errorf("this node is bound to cluster %s", b.kept.ClusterID)
+		return fmt.Errorf("this node already belongs to cluster %s", b.kept.ClusterID)
 	}
 	return b.keep(bindingFile{documentHead{documentVersion}, clusterName, clusterID, nil})
 }

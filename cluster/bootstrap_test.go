@@ -119,7 +119,7 @@ func TestBootstrapAndRestart(t *testing.T) {
 	for i, h := range hosts {
 		nodes = append(nodes, h.start(t))
 		if i < 2 {
-			waitForReason(t, h.node, "of 3 expected nodes are here")
+			waitForReason(t, h.node, "of 3 expected nodes")
 		}
 	}
 	leader, _ := formed(t, nodes)
@@ -152,8 +152,8 @@ func TestDifferentExpectations(t *testing.T) {
 	hosts := newHosts(t, 2, 2)
 	hosts[1].cfg.BootstrapExpect = 3
 	nodes := startAll(t, hosts)
-	waitForReason(t, nodes[0], "n1 expects 3 nodes, this one 2", "the same number")
-	waitForReason(t, nodes[1], "n0 expects 2 nodes, this one 3")
+	waitForReason(t, nodes[0], "n1 has --bootstrap-expect 3, but this node has 2", "the same number")
+	waitForReason(t, nodes[1], "n0 has --bootstrap-expect 2, but this node has 3")
 	noCluster(t, nodes...)
 }
 
@@ -180,8 +180,8 @@ func TestMoreNodesThanExpected(t *testing.T) {
 	seeEachOther(t, first...)
 	nodes := append(first, hosts[1].start(t), hosts[2].start(t))
 	seeEachOther(t, nodes...)
-	waitForReason(t, hosts[3].node, "expects 4 nodes, this one 3")
-	waitForReason(t, hosts[0].node, "n3 expects 3 nodes, this one 4")
+	waitForReason(t, hosts[3].node, "has --bootstrap-expect 4, but this node has 3")
+	waitForReason(t, hosts[0].node, "n3 has --bootstrap-expect 3, but this node has 4")
 	noCluster(t, nodes...)
 }
 
@@ -217,11 +217,11 @@ func TestAnotherCluster(t *testing.T) {
 	foreign := hosts[2].start(t)
 	nodes := startAll(t, hosts[:2])
 	formed(t, nodes)
-	why := `it belongs to cluster "another", this node to "syllecta"`
+	why := `it belongs to cluster "another", but this node belongs to "syllecta"`
 	waitFor(t, "the foreign node to log which peer it rejected", func() bool {
 		return logs.has("WARN", "rejected peer", "peer=n0", why)
 	})
-	waitForReason(t, foreign, "1 of 2 expected nodes are here", "not counted: ", "n0 at ", "n1 at ", why)
+	waitForReason(t, foreign, "found 1 of 2 expected nodes", "not counted: ", "n0 at ", "n1 at ", why)
 	noCluster(t, foreign)
 	for _, n := range nodes {
 		if _, ok := n.gossip.members()["n2"]; ok {
@@ -268,7 +268,7 @@ func TestAnswerBootstrap(t *testing.T) {
 	see("a", "b")
 	refused("two of three are here", abc, "2 of 3")
 	see("a", "b", "d")
-	refused("others are here", abc, "it sees [a b d]")
+	refused("others are here", abc, "a different set of voters: [a b d]")
 	see(abc...)
 	if got := n.answerBootstrap(BootstrapRequest{testCluster, abc, true}); !got.Agreed {
 		t.Fatalf("%+v", got)
@@ -276,7 +276,7 @@ func TestAnswerBootstrap(t *testing.T) {
 	if got := n.answerBootstrap(BootstrapRequest{testCluster, abc, true}); !got.Agreed {
 		t.Fatalf("asked again: %+v", got)
 	}
-	refused("others see each other now", see("b", "c", "d"), "it has agreed to [a b c]: run just these")
+	refused("others see each other now", see("b", "c", "d"), "agreed to bootstrap with [a b c]; run only these")
 	if got := n.answerBootstrap(BootstrapRequest{"c2", abc, true}); got.Agreed {
 		t.Error("agreed to another cluster of the same nodes")
 	}
@@ -284,7 +284,7 @@ func TestAnswerBootstrap(t *testing.T) {
 	g.mu.Lock()
 	g.alive["d"] = gossipMeta{HasState: true}
 	g.mu.Unlock()
-	refused("there is a cluster", abc, "d is a member of a cluster already")
+	refused("there is a cluster", abc, "d is already a member of a cluster")
 }
 
 // TestCancelledOpen: an Open that is told to end leaves nothing open.

@@ -196,22 +196,22 @@ func (cfg Config) validate() error {
 		return errors.New("the data directory is not set")
 	}
 	if cfg.NodeID != "" && !namePattern.MatchString(cfg.NodeID) {
-		return fmt.Errorf("node id %q: want 1 to 63 letters, digits, '.', '_' or '-'", cfg.NodeID)
+		return fmt.Errorf("invalid node id %q; use 1 to 63 letters, digits, '.', '_' or '-'", cfg.NodeID)
 	}
 	if !namePattern.MatchString(cfg.ClusterName) {
-		return fmt.Errorf("cluster name %q: want 1 to 63 letters, digits, '.', '_' or '-'", cfg.ClusterName)
+		return fmt.Errorf("invalid cluster name %q; use 1 to 63 letters, digits, '.', '_' or '-'", cfg.ClusterName)
 	}
 	if !slices.Contains(logstore.Kinds, cfg.LogStore) {
-		return fmt.Errorf("log store %q: want one of %s", cfg.LogStore, strings.Join(logstore.Kinds, ", "))
+		return fmt.Errorf("unknown log store %q; use one of %s", cfg.LogStore, strings.Join(logstore.Kinds, ", "))
 	}
 	if cfg.BootstrapExpect < 0 || cfg.BootstrapExpect > MaxBootstrapExpect {
-		return fmt.Errorf("bootstrap expect %d: want 0 to %d", cfg.BootstrapExpect, MaxBootstrapExpect)
+		return fmt.Errorf("bootstrap expect must be from 0 to %d, got %d", MaxBootstrapExpect, cfg.BootstrapExpect)
 	}
 	if cfg.BootstrapExpect > 1 && cfg.GossipAddr == "" {
 		return errors.New("bootstrapping a cluster of several nodes needs a gossip address")
 	}
 	if cfg.RaftMultiplier < 1 || cfg.RaftMultiplier > MaxRaftMultiplier {
-		return fmt.Errorf("raft multiplier %d: want 1 to %d", cfg.RaftMultiplier, MaxRaftMultiplier)
+		return fmt.Errorf("raft multiplier must be from 1 to %d, got %d", MaxRaftMultiplier, cfg.RaftMultiplier)
 	}
 	for _, a := range []string{cfg.RaftAddr, cfg.RaftAdvertise, cfg.GossipAddr, cfg.GossipAdvertise} {
 		if a == "" {

@@ -19,7 +19,7 @@ func IdentityIn(dir string) (nodeID, clusterID string, err error) {
 	}
 	var binding bindingFile
 	if err := readDocument(filepath.Join(dir, clusterFile), &binding); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nodeID, "", fmt.Errorf("read this node's cluster: %w", err)
+		return nodeID, "", fmt.Errorf("read this node's cluster membership: %w", err)
 	}
 	return nodeID, binding.ClusterID, nil
 }
@@ -51,7 +51,7 @@ func CheckConfig(cfg Config) (nodeID string, err error) {
 	kind, kindErr := logstore.KindIn(cfg.DataDir)
 	hasLog := kindErr == nil && kind != ""
 	if hasLog && cfg.LogStore != logstore.Auto && cfg.LogStore != kind {
-		return "", fmt.Errorf("%s has its log in the store %s, not %s: see syllecta log-store convert",
+		return "", fmt.Errorf("%s uses the log store %s, not %s; see syllecta log-store convert",
 			cfg.DataDir, kind, cfg.LogStore)
 	}
 

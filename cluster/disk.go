@@ -159,7 +159,7 @@ func (d *diskState) check() {
 	defer d.checking.Take()()
 	free, total, err := diskSpace(d.cfg.DataDir)
 	if err != nil {
-		d.log.Warn("cannot read the free space", "error", err)
+		d.log.Warn("cannot read the free disk space", "error", err)
 		return
 	}
 	d.free.Store(free)
@@ -208,7 +208,7 @@ const keyRowBytes = 64
 func (d *diskState) checkSpaceForBackup(size int64, held fsm.Summary, members []NodeStatus) error {
 	need := 2*size + keyRowBytes*int64(held.Records)
 	refusal := func(who string, err error) error {
-		return fmt.Errorf("the backup needs %d MiB of disk on %s, beside the present state; nothing was changed: %w",
+		return fmt.Errorf("the restore needs %d MiB of disk space on %s, in addition to the current data; nothing was changed: %w",
 			need>>20, who, err)
 	}
 	if err := d.checkSpace(need); err != nil {

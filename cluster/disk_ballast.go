@@ -73,7 +73,7 @@ func openBallast(dir string, log *slog.Logger) (*ballast, error) {
 		return b, nil
 	}
 	if err := os.Remove(b.path); err != nil {
-		return nil, fmt.Errorf("remove an unfinished ballast: %w", err)
+		return nil, fmt.Errorf("remove an incomplete disk space reserve: %w", err)
 	}
 	return b, nil
 }
@@ -169,7 +169,7 @@ func (b *ballast) release(reason string) {
 // releaseForWrite releases the ballast for a write that found no space.
 func (b *ballast) releaseForWrite() {
 	b.short.Store(true)
-	b.release("a write found no space")
+	b.release("a write failed because the disk is full")
 }
 
 // spent reports whether the ballast was released because a write found no space, and has not been reserved again. During

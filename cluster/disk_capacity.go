@@ -154,9 +154,9 @@ func (w *capacityWatch) measure() Room {
 	}
 	w.warned = low
 	if r.MemoryFull && !wasFull {
-		w.log.Warn("memory is full: no room for new claims and events", "usedBytes", m.Used, "budgetBytes", m.Budget)
+		w.log.Warn("memory is full; rejecting new claims and events", "usedBytes", m.Used, "budgetBytes", m.Budget)
 	} else if wasFull && !r.MemoryFull {
-		w.log.Info("memory has room again", "usedBytes", m.Used, "budgetBytes", m.Budget)
+		w.log.Info("memory is no longer full", "usedBytes", m.Used, "budgetBytes", m.Budget)
 	}
 	return r
 }

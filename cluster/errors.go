@@ -32,7 +32,7 @@ var (
 		"results for locks are still saved")
 	errMemorySpent error = memoryFull("memory is full: no locks are granted and no results saved until there is room")
 	// ErrClosed means that the node is shutting down and did not accept the call.
-	ErrClosed = errors.New("the node is closed")
+	ErrClosed = errors.New("the node is shutting down")
 	// ErrUnavailable means that the time ran out before anything was proposed, or that no majority confirmed a read.
 	ErrUnavailable = propose.ErrUnavailable
 

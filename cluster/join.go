@@ -40,8 +40,8 @@ const (
 // join starts gossip, if it is configured, and then joins or bootstraps a cluster.
 func (m *membership) join(ctx context.Context) error {
 	if m.handshake.binding.clusterID() == "" && m.clusterView.hasState() {
-		return fmt.Errorf("%s is missing beside an existing log: if the file was only moved, put it back; otherwise move the "+
-			"data directory aside, and let the node join again under a new id", clusterFile)
+		return fmt.Errorf("%s is missing, but a Raft log exists; if the file was only moved, put it back; "+
+			"otherwise move the data directory aside, and let the node join again under a new id", clusterFile)
 	}
 	if m.cfg.GossipAddr != "" {
 		if err := m.gossip.start(m.gossipLabel()); err != nil {
@@ -161,11 +161,11 @@ func (m *membership) contactPeer(ctx context.Context, at string) (met bool) {
 	case who.NodeID == m.clusterView.self && who.DiskID == m.handshake.diskID:
 		return false
 	case who.NodeID == m.clusterView.self:
-		m.noteRejected(at, who, fmt.Errorf("it has the same id as this node, %s: ids must differ", who.NodeID))
+		m.noteRejected(at, who, fmt.Errorf("it has the same id as this node, %s; give each node a unique id", who.NodeID))
 		return false
 	case m.belongs() && (!who.HasState || who.ClusterID != own):
 		if who.HasState {
-			m.noteRejected(at, who, fmt.Errorf("it belongs to another cluster of the same name, %s%s", who.ClusterID,
+			m.noteRejected(at, who, fmt.Errorf("it belongs to another cluster with the same name, %s%s", who.ClusterID,
 				recoveredApart(own, who.ClusterID)))
 		}
 		return false
@@ -191,7 +191,7 @@ func (m *membership) contactPeer(ctx context.Context, at string) (met bool) {
 // noteRejected remembers nothing, and logs at debug level.
 func (m *membership) noteRejected(at string, who hello, err error) {
 	if who.NodeID == "" && !isDenial(err) {
-		m.log.Debug("no node answers at an address", "address", at, "error", err)
+		m.log.Debug("no node responds at address", "address", at, "error", err)
 		return
 	}
 	b := &m.bootstrap
@@ -280,8 +280,8 @@ func (b *bootstrapState) addSeed(at string) {
 func (m *membership) askToJoin(ctx context.Context, at string, who hello) {
 	bound, voters := m.handshake.binding.initialVoters()
 	if voters != nil && bound != who.ClusterID {
-		m.refusedToJoin(who, fmt.Sprintf("this node has agreed to bootstrap cluster %s with %v; empty its data directory to "+
-			"have it join another", bound, voters))
+		m.refusedToJoin(who, fmt.Sprintf("this node has already agreed to bootstrap cluster %s with %v; to join another cluster, "+
+			"empty its data directory", bound, voters))
 		return
 	}
 	reply, err := m.requestMembership(ctx, located(who.NodeID, raft.ServerAddress(at)), who.ClusterID)
@@ -292,7 +292,7 @@ func (m *membership) askToJoin(ctx context.Context, at string, who hello) {
 		m.refusedToJoin(who, reply.Detail)
 	case !reply.Joined && voters != nil: // the cluster is being bootstrapped now
 	case !reply.Joined:
-		m.refusedToJoin(who, "it has no leader now")
+		m.refusedToJoin(who, "it currently has no leader")
 	default:
 		m.bootstrap.addSeed(who.RaftAddr)
 		if err := m.acceptCluster(who.ClusterID); err != nil {
@@ -341,19 +341,20 @@ func (hs *handshake) requestMembership(ctx context.Context, at raft.ServerAddres
 	return reply, nil
 }
 
-var errHasCluster = errors.New("it is a member of a cluster already")
+var errHasCluster = errors.New("it is already a member of a cluster")
 
 // acceptCluster records on disk that this node belongs to the cluster that is adding it.
 func (m *membership) acceptCluster(clusterID string) error {
 	if len(clusterID) == 0 || len(clusterID) > fsm.MaxNameBytes {
-		return errors.New("the request names no valid cluster id")
+		return errors.New("the request has no valid cluster id")
 	}
 	binding := m.handshake.binding
 	if m.clusterView.hasState() && binding.clusterID() != clusterID {
 		return errHasCluster
 	}
 	if bound, voters := binding.initialVoters(); voters != nil && bound != clusterID && !m.clusterView.hasState() {
-		return fmt.Errorf("it has agreed to bootstrap a cluster with %v; empty its data directory to have it join another", voters)
+		return fmt.Errorf("it has already agreed to bootstrap a cluster with %v; to join another cluster, empty its data directory",
+			voters)
 	}
 
 	known := binding.joined() && binding.clusterID() == clusterID

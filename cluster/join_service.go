@@ -184,7 +184,7 @@ func (m *membership) checkJoin(request JoinRequest) error {
 	d := m.clusterView.directory()
 	switch {
 	case request.ClusterID != m.handshake.binding.clusterID():
-		return refuse(ReasonOtherCluster, "this is cluster %s", m.handshake.binding.clusterID())
+		return refuse(ReasonOtherCluster, "this node belongs to a different cluster, %s", m.handshake.binding.clusterID())
 	case !namePattern.MatchString(string(request.NodeID)) || request.RaftAddr == "":
 		return refuse(ReasonUnknownNode, "its request has no valid node id or address")
 	case request.Feature < d.FeatureLevel:
@@ -193,8 +193,9 @@ func (m *membership) checkJoin(request JoinRequest) error {
 	}
 	if known := d.Member(string(request.NodeID)); known != nil {
 		if known.Removed() {
-			return refuse(ReasonRemovedNode, "%s was removed from the cluster at %s; its id is never used again: give the node a "+
-				"new id and an empty data directory", known.NodeID, time.UnixMilli(known.RemovedAtMs).UTC().Format(time.RFC3339))
+			return refuse(ReasonRemovedNode, "%s was removed from the cluster at %s, and its id cannot be reused; "+
+				"give the node a new id and an empty data directory",
+				known.NodeID, time.UnixMilli(known.RemovedAtMs).UTC().Format(time.RFC3339))
 		}
 		if known.DiskID != "" && known.DiskID != request.DiskID {
 			return refuse(ReasonDifferentDisk, "%s", differentDisk(request.NodeID))
@@ -202,7 +203,7 @@ func (m *membership) checkJoin(request JoinRequest) error {
 	}
 	for _, s := range m.clusterView.servers() {
 		if s.ID != request.NodeID && string(s.Address) == request.RaftAddr {
-			return refuse(ReasonUnreachable, "%s is the address of %s: remove that member, or give the new node another address",
+			return refuse(ReasonUnreachable, "%s is already the address of %s; remove that member, or give the new node another address",
 				request.RaftAddr, s.ID)
 		}
 	}

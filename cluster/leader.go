@@ -165,7 +165,7 @@ func (l *leadership) establishLeadership(ctx context.Context) bool {
 			return err == nil
 		}
 		if ctx.Err() == nil {
-			l.log.Warn("cannot start the term; transferring leadership", "error", err)
+			l.log.Warn("cannot initialize as the leader; transferring leadership", "error", err)
 			l.transferLeadership()
 		}
 		if !ctxtime.Sleep(ctx, startTermRetry) {
@@ -289,7 +289,7 @@ func (l *leadership) startClock(ctx context.Context) (start clockStart, err erro
 		start.now = applied
 	}
 	if start.now.UnixMilli() > fsm.MaxTimestampMs {
-		return clockStart{}, fmt.Errorf("the clocks show %s, which is too late for a log entry", start.now)
+		return clockStart{}, fmt.Errorf("the clock shows %s, which is beyond the latest timestamp that a log entry supports", start.now)
 	}
 	return start, nil
 }
@@ -410,7 +410,7 @@ func (l *leadership) correctDate(ctx context.Context, offset, off time.Duration)
 		return
 	}
 	l.wallsOff = time.Time{}
-	l.log.Warn("corrected the cluster's date by the wall clocks of a majority", "offMs", off.Milliseconds())
+	l.log.Warn("corrected the cluster's date to match the wall clocks of a majority", "offMs", off.Milliseconds())
 }
 
 // reapWhenIdle commits empty entries, because each entry removes some expired data and carries pending usage counts. It
@@ -449,7 +449,7 @@ func (l *leadership) whySteppedDown(term uint64) string {
 	case l.raft.CurrentTerm() > term:
 		return "a later term has begun"
 	default:
-		return "the voters do not confirm this leader"
+		return "a majority of the voters did not confirm this leader"
 	}
 }
 

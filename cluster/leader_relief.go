@@ -53,7 +53,8 @@ func (w *capacityWatch) transfer(ctx context.Context, r relief) {
 	if forSlowness {
 		w.log.Warn("transferring leadership to a node with a faster disk", "flushMs", r.ownFlush.Milliseconds())
 	} else {
-		w.log.Warn("transferring leadership to a node with room", "shortOf", choose(w.own().MemoryFull, "memory", "disk"))
+		w.log.Warn("transferring leadership to a node with more free disk space or memory",
+			"shortOf", choose(w.own().MemoryFull, "memory", "disk"))
 	}
 	err := w.leadership.askToLead(ctx, r.to...)
 	if err == nil && forSlowness {

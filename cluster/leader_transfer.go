@@ -86,7 +86,7 @@ func (l *leadership) askToLead(ctx context.Context, candidates ...raft.Server) e
 	defer stop()
 	if !pollUntil(electing, ended) {
 		l.transferredTerm.Store(0)
-		return fmt.Errorf("%s has called no election", to.ID)
+		return fmt.Errorf("%s did not start an election", to.ID)
 	}
 	return nil
 }
@@ -254,7 +254,7 @@ func (l *leadership) callElection() error {
 	if candidate.ID == "" {
 		return errNoSuccessor
 	}
-	l.log.Warn("calling an election to restart replication", "peer", candidate.ID)
+	l.log.Warn("triggering an election to restart replication", "peer", candidate.ID)
 	l.timeoutNow(candidate, false)
 	return nil
 }

@@ -51,7 +51,7 @@ func (m *membership) begin(ctx context.Context) (release func(), err error) {
 	case m.changing <- struct{}{}:
 		return func() { <-m.changing }, nil
 	case <-ctx.Done():
-		return nil, refuse(ReasonChangePending, "another change of the members is in progress; try again when it is done")
+		return nil, refuse(ReasonChangePending, "another membership change is in progress; try again when it has finished")
 	}
 }
 
@@ -92,9 +92,9 @@ func (m *membership) commit(ctx context.Context, cmd fsm.Command) error {
 	case fsm.OK:
 		return nil
 	case fsm.LimitReached:
-		return refuse(ReasonTooManyMembers, "the cluster has %d members already", fsm.MaxMembers)
+		return refuse(ReasonTooManyMembers, "the cluster already has the maximum of %d members; remove one first", fsm.MaxMembers)
 	default:
-		return refuse(ReasonDifferentDisk, "the members changed meanwhile: check them and try again")
+		return refuse(ReasonDifferentDisk, "the membership changed during this request; check `syllecta cluster status` and try again")
 	}
 }
 
@@ -261,7 +261,8 @@ func (m *membership) changeError(what string, id raft.ServerID, err error) error
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
 		return ErrNotLeader
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, raft.ErrEnqueueTimeout):
-		return refuse(ReasonChangePending, "%s was not %s in time: this change or an earlier one is still in progress", id, what)
+		return refuse(ReasonChangePending, "%s was not %s before the timeout, because this change or an earlier one "+
+			"is still in progress; check `syllecta cluster status`", id, what)
 	default:
 		return refuse(ReasonChangePending, "%s was not %s: %v", id, what, err)
 	}

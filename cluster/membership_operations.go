@@ -41,12 +41,12 @@ func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool
 		return NodeStatus{}, r
 	}
 	if err != nil {
-		return NodeStatus{}, refuse(ReasonUnreachable, "no node that can join responds at %s: %v", raftAddr, err)
+		return NodeStatus{}, refuse(ReasonUnreachable, "cannot reach a node at %s that can join: %v", raftAddr, err)
 	}
 
 	own := m.handshake.binding.clusterID()
 	if who.ClusterID != "" && who.ClusterID != own {
-		return NodeStatus{}, refuse(ReasonOtherCluster, "%s at %s belongs to cluster %s already",
+		return NodeStatus{}, refuse(ReasonOtherCluster, "%s at %s already belongs to cluster %s",
 			who.NodeID, raftAddr, who.ClusterID)
 	}
 	request := JoinRequest{
@@ -61,10 +61,10 @@ func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool
 	err = m.handshake.ask(ctx, located(who.NodeID, raft.ServerAddress(raftAddr)), methodBind,
 		BindRequest{own, m.cfg.RaftAdvertise}, &reply)
 	if err == nil && !reply.Accepted {
-		return NodeStatus{}, refuse(ReasonOtherCluster, "%s refuses to join: %s", who.NodeID, reply.Reason)
+		return NodeStatus{}, refuse(ReasonOtherCluster, "%s rejected the request to join: %s", who.NodeID, reply.Reason)
 	}
 	if err != nil {
-		return NodeStatus{}, refuse(ReasonUnreachable, "%s does not answer the request to join: %v", who.NodeID, err)
+		return NodeStatus{}, refuse(ReasonUnreachable, "%s did not respond to the request to join: %v", who.NodeID, err)
 	}
 
 	if err := m.addMember(ctx, request); err != nil {
@@ -103,20 +103,21 @@ func (m *membership) PlanRemoval(id string) (Removal, error) {
 func (r Removal) describe() string {
 	switch {
 	case !r.Voter:
-		return fmt.Sprintf("%s is a non-voter: removing it changes nothing for the others", r.NodeID)
+		return fmt.Sprintf("%s is a non-voter, so removing it does not affect the quorum", r.NodeID)
 	case r.Voters == 0:
-		return fmt.Sprintf("%s is the only voter: without it there is no cluster", r.NodeID)
+		return fmt.Sprintf("%s is the only voter, and the cluster cannot run without it", r.NodeID)
 	case !r.Safe:
 		return fmt.Sprintf("without %s there are %d voters, of which %d are healthy and %d are needed: "+
-			"nothing will be acknowledged until more are back", r.NodeID, r.Voters, r.Healthy, r.Quorum)
+			"writes will fail until more voters are healthy", r.NodeID, r.Voters, r.Healthy, r.Quorum)
 	}
+	// Released runbooks show this sentence, and users' scripts may search for it.
 	return fmt.Sprintf("without %s there are %d voters, %d of them healthy: %d more may fail",
 		r.NodeID, r.Voters, r.Healthy, r.Healthy-r.Quorum)
 }
 
 func (m *membership) unknownNode(id string) error {
 	if known := m.clusterView.directory().Member(id); known != nil && known.Removed() {
-		return refuse(ReasonRemovedNode, "%s was removed already", shortened(id))
+		return refuse(ReasonRemovedNode, "%s was already removed", shortened(id))
 	}
 	return refuse(ReasonUnknownNode, "this cluster has no member %q", shortened(id))
 }
@@ -190,8 +191,8 @@ func (m *membership) PromoteNode(ctx context.Context, id string) (NodeStatus, er
 	case status.Voter:
 		return status, nil
 	case !status.Healthy:
-		return NodeStatus{}, refuse(ReasonNotCaughtUp, "%s is not healthy or %d entries behind: as a voter it would only "+
-			"cost the cluster its tolerance; promote it when it has caught up", id, status.Lag)
+		return NodeStatus{}, refuse(ReasonNotCaughtUp, "%s is unhealthy or lagging (%d entries behind), "+
+			"so promoting it would reduce the cluster's failure tolerance; promote it when it has caught up", id, status.Lag)
 	}
 	release, err := m.begin(ctx)
 	if err != nil {
@@ -280,7 +281,7 @@ func (m *membership) awaitOtherLeader(ctx context.Context, term uint64) (leader 
 	case ctx.Err() == nil:
 		return "", fmt.Errorf("%s was elected again", m.clusterView.self)
 	}
-	return "", fmt.Errorf("%s has stepped down, but has heard from no other leader", m.clusterView.self)
+	return "", fmt.Errorf("%s has stepped down, but no new leader is known yet", m.clusterView.self)
 }
 
 // leaderAfter returns the leader that follows the given term, or "" if none is known yet. Raft learns of that leader only
@@ -304,9 +305,9 @@ func (m *membership) candidate(id string) (raft.Server, error) {
 	case !ok:
 		return raft.Server{}, m.unknownNode(id)
 	case !status.Voter:
-		return raft.Server{}, refuse(ReasonNoVote, "%s is a non-voter and cannot lead", id)
+		return raft.Server{}, refuse(ReasonNoVote, "%s is a non-voter and cannot become the leader", id)
 	case !status.Self && !status.Healthy:
-		return raft.Server{}, refuse(ReasonNotCaughtUp, "%s is not healthy or too far behind to lead", id)
+		return raft.Server{}, refuse(ReasonNotCaughtUp, "%s is unhealthy or too far behind to become the leader", id)
 	}
 	return raft.Server{ID: raft.ServerID(id), Address: raft.ServerAddress(status.RaftAddr)}, nil
 }
@@ -318,8 +319,8 @@ func (m *membership) ReleaseDeliveries(ctx context.Context, by fsm.Actor) (queue
 		return 0, ErrNotLeader
 	}
 	if m.cfg.HoldDeliveries {
-		return 0, refuse(ReasonDeliveriesHeld, "%s leads and was started with --hold-deliveries; nothing was released. "+
-			"Start the nodes without it, then release again", m.clusterView.self)
+		return 0, refuse(ReasonDeliveriesHeld, "the leader, %s, was started with --hold-deliveries; nothing was released. "+
+			"Restart the nodes without that flag, then try again", m.clusterView.self)
 	}
 	results, _, err := m.proposer.Propose(ctx, []Call{{Command: m.attributed(by, fsm.HoldDeliveries{})}})
 	if err != nil {

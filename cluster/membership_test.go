@@ -105,7 +105,7 @@ func TestAddNode(t *testing.T) {
 	leader, followers, more := grown(t)
 	more[0].cfg.Join = nil
 	n := more[0].start(t)
-	waitForReason(t, n, "in no cluster", "syllecta cluster join")
+	waitForReason(t, n, "has not joined a cluster", "syllecta cluster join")
 	if _, err := followers[0].AddNode(t.Context(), n.cfg.RaftAddr, false); !errors.Is(err, ErrNotLeader) {
 		t.Errorf("a follower: %v", err)
 	}
@@ -374,7 +374,7 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 	n := b[0].start(t)
 	waitFor(t, "the node to be back", func() bool { return ready(n) })
 	waitFor(t, "it to say so", func() bool {
-		return logs.has("WARN", "rejected peer", "peer=n0", "another cluster of the same name")
+		return logs.has("WARN", "rejected peer", "peer=n0", "another cluster with the same name")
 	})
 	if n.Status().ClusterID == a[0].node.Status().ClusterID || len(n.clusterView.voters()) != 2 || len(a[0].node.clusterView.voters()) != 2 {
 		t.Errorf("%+v and %+v", n.Status(), a[0].node.Status())

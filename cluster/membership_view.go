@@ -37,8 +37,9 @@ func (r *clusterView) directory() *fsm.Directory { return r.latest.Load() }
 // checkLevel refuses a feature level that the cluster has not reached.
 func (r *clusterView) checkLevel(needed uint32) error {
 	if level := r.directory().FeatureLevel; level < needed {
-		return refuse(ReasonUpgradePending, "this needs feature level %d and the cluster is at %d, which rises by itself when "+
-			"all nodes run this release without --max-feature-level; nothing was changed", needed, level)
+		return refuse(ReasonUpgradePending, "this needs feature level %d, but the cluster is at level %d; "+
+			"the level rises automatically when all nodes run this release without --max-feature-level; nothing was changed",
+			needed, level)
 	}
 	return nil
 }
@@ -103,7 +104,7 @@ func (r *clusterView) check(id raft.ServerID, diskID string) *Refusal {
 	case m == nil:
 		return nil
 	case r.isRemoved(id):
-		return &Refusal{ReasonRemovedNode, fmt.Sprintf("%s was removed from the cluster; its id is never used again", id)}
+		return &Refusal{ReasonRemovedNode, fmt.Sprintf("%s was removed from the cluster, and its id cannot be reused", id)}
 	case m.DiskID != "" && m.DiskID != diskID:
 		return &Refusal{ReasonDifferentDisk, differentDisk(id)}
 	}

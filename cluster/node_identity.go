@@ -40,7 +40,7 @@ func identity(dir, configured string) (string, error) {
 func keptIdentity(dir, configured string) (string, error) {
 	kept, err := readIdentity(dir, nodeIDFile, namePattern, logstore.BoltFile, logstore.WALDir)
 	if kept != "" && configured != "" && kept != configured {
-		return "", fmt.Errorf("this data directory belongs to node %q, not %q: use its own id, or another directory",
+		return "", fmt.Errorf("this data directory belongs to node %q, not %q; correct the node id, or use another directory",
 			kept, configured)
 	}
 	return kept, err
@@ -73,7 +73,7 @@ func readIdentity(dir, name string, pattern *regexp.Regexp, later ...string) (st
 	kept := strings.TrimSpace(string(raw))
 	switch {
 	case err == nil && !pattern.MatchString(kept):
-		return "", fmt.Errorf("%s does not hold a %s", path, strings.ReplaceAll(name, "-", " "))
+		return "", fmt.Errorf("%s does not contain a valid %s", path, strings.ReplaceAll(name, "-", " "))
 	case err == nil:
 		return kept, nil
 	case !errors.Is(err, fs.ErrNotExist):
@@ -81,8 +81,8 @@ func readIdentity(dir, name string, pattern *regexp.Regexp, later ...string) (st
 	}
 	for _, made := range later {
 		if _, err := os.Stat(filepath.Join(dir, made)); err == nil {
-			return "", fmt.Errorf("%s is missing beside an existing log: if the file was only moved, put it back; otherwise "+
-				"move the data directory aside, and give the node a new id", path)
+			return "", fmt.Errorf("%s is missing, but a Raft log exists; if the file was only moved, put it back; "+
+				"otherwise move the data directory aside, and give the node a new id", path)
 		}
 	}
 	return "", nil

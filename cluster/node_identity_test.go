@@ -31,8 +31,8 @@ func TestIdentity(t *testing.T) {
 		"kept":                      {keep("n1\n"), "", "n1", nil},
 		"kept and configured":       {keep("n1\n"), "n1", "n1", nil},
 		"kept, another configured":  {keep("n1\n"), "n2", "", []string{`"n1"`, `"n2"`}},
-		"kept, damaged":             {keep("n1\x00\n"), "", "", []string{"node-id", "does not hold a node id"}},
-		"kept, empty":               {keep(""), "", "", []string{"node-id", "does not hold a node id"}},
+		"kept, damaged":             {keep("n1\x00\n"), "", "", []string{"node-id", "does not contain a valid node id"}},
+		"kept, empty":               {keep(""), "", "", []string{"node-id", "does not contain a valid node id"}},
 		"missing beside a log":      {withLog, "", "", []string{"node-id", "is missing"}},
 		"missing beside, config'ed": {withLog, "n1", "", []string{"node-id", "is missing"}},
 	} {
@@ -82,7 +82,7 @@ func TestOpenRefusesAnotherIdentity(t *testing.T) {
 	}
 	remove(t, filepath.Join(dir, "node-id"))
 	if _, err := Open(t.Context(), Config{DataDir: dir, RaftAddr: freeAddr(t)}); err == nil ||
-		!strings.Contains(err.Error(), "is missing beside an existing log") {
+		!strings.Contains(err.Error(), "is missing, but a Raft log exists") {
 		t.Errorf("no id: %v", err)
 	}
 }
@@ -124,7 +124,7 @@ func TestMissingIdentity(t *testing.T) {
 		if err == nil {
 			closeNode(t, n)
 		}
-		if err == nil || !strings.Contains(err.Error(), name+" is missing beside an existing log") {
+		if err == nil || !strings.Contains(err.Error(), name+" is missing, but a Raft log exists") {
 			t.Errorf("without %s: %v", name, err)
 		}
 	}

@@ -63,13 +63,13 @@ func (cfg Config) memoryForBackup(size int64, held fsm.Summary, members []NodeSt
 		runtime.GC() // the measurement may be minutes old
 	}
 	if m := cfg.memory(); m.plus(need).Reaches(memorySpentPercent) {
-		return memoryFull(fmt.Sprintf("the backup needs %d MiB of memory beside the %d MiB that the leader uses of its %d MiB; "+
+		return memoryFull(fmt.Sprintf("the restore needs %d MiB of memory, and the leader already uses %d MiB of its %d MiB; "+
 			"nothing was changed. Give the nodes more memory, or restore into a new cluster", need>>20, m.Used>>20, m.Budget>>20))
 	}
 	for _, s := range members {
 		if m := (Memory{need, s.Room.Memory.Budget}); m.Reaches(memorySpentPercent) {
-			return memoryFull(fmt.Sprintf("the backup needs %d MiB of memory, and %s may fill %d %% of its %d MiB; nothing was changed. "+
-				"Give that node more memory", need>>20, s.ID, memorySpentPercent, m.Budget>>20))
+			return memoryFull(fmt.Sprintf("the restore needs %d MiB of memory, but %s can use only %d%% of its %d MiB; "+
+				"nothing was changed. Give that node more memory", need>>20, s.ID, memorySpentPercent, m.Budget>>20))
 		}
 	}
 	return nil

@@ -49,7 +49,7 @@ func TestRestoreReportsItsSteps(t *testing.T) {
 	furnish(t, n)
 	restoring.Store(n)
 	restoreInto(t, n, backupOf(t, n))
-	for _, step := range []string{"verifying a backup", "making a snapshot of a backup"} {
+	for _, step := range []string{"verifying a backup", "creating a snapshot from a backup"} {
 		if _, ok := seen.Load(step); !ok {
 			t.Errorf("the status never said %q", step)
 		}
@@ -89,7 +89,7 @@ func TestSnapshotDisplacesTheOldState(t *testing.T) {
 			}
 		})
 		if c.exceedsMemory && c.broken {
-			f.only(t, "dropped the state")
+			f.only(t, "discarded the state")
 		} else {
 			f.none(t)
 		}

@@ -214,7 +214,7 @@ func (g *gossip) close() {
 	// The node leaves only the gossip, and stays a member of the cluster. Because it has announced that it leaves, the other
 	// nodes accept its return at once, even at another address.
 	if err := g.list.Leave(leaveTimeout); err != nil {
-		g.log.Debug("cannot announce in gossip that this node leaves", "error", err)
+		g.log.Debug("cannot announce this node's departure in gossip", "error", err)
 	}
 	_ = g.list.Shutdown()
 }
@@ -266,7 +266,7 @@ func (g *gossip) NodeMeta(limit int) []byte {
 		HasState: g.clusterView.hasState(),
 	})
 	if err != nil || len(meta) > limit {
-		g.log.Error("cannot describe this node in gossip", "bytes", len(meta), "error", err)
+		g.log.Error("cannot encode this node's gossip metadata", "bytes", len(meta), "error", err)
 		return nil
 	}
 	return meta

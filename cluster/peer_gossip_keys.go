@@ -126,7 +126,7 @@ func ReadGossipKeys(path string) ([][]byte, error) {
 		// The error must not quote the line, which may be a key with a typing mistake.
 		key, err := base64.StdEncoding.DecodeString(line)
 		if err != nil || len(key) != GossipKeyBytes {
-			return nil, fmt.Errorf("%s, line %d: want %d bytes in base64", path, number, GossipKeyBytes)
+			return nil, fmt.Errorf("%s, line %d: the key must be %d bytes in base64", path, number, GossipKeyBytes)
 		}
 		if containsKey(keys, key) {
 			return nil, fmt.Errorf("%s, line %d: duplicate key", path, number)
@@ -134,7 +134,7 @@ func ReadGossipKeys(path string) ([][]byte, error) {
 		keys = append(keys, key)
 	}
 	if len(keys) == 0 || len(keys) > MaxGossipKeys {
-		return nil, fmt.Errorf("%s holds %d keys: want 1 to %d", path, len(keys), MaxGossipKeys)
+		return nil, fmt.Errorf("%s contains %d keys, but must contain 1 to %d", path, len(keys), MaxGossipKeys)
 	}
 	return keys, nil
 }

@@ -144,7 +144,7 @@ func (p *peers) ping(ctx context.Context, s raft.Server) {
 		return
 	}
 	if reply.ID != s.ID {
-		p.log.Warn("another node answers at a peer's address", "peer", s.ID, "address", s.Address, "answers", reply.ID)
+		p.log.Warn("a different node responds at a peer's address", "peer", s.ID, "address", s.Address, "answers", reply.ID)
 		return
 	}
 

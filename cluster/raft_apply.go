@@ -49,7 +49,7 @@ type applier struct {
 	restoreErr error
 }
 
-var errHalted = errors.New("this node has stopped applying")
+var errHalted = errors.New("this node has stopped applying log entries")
 
 func newApplier(r *clusterView, clock *clusterClock, logs *raftwrap.Log, snapshots *snapshotStore, m *metrics,
 	config fsm.Config) *applier {

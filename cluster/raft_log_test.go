@@ -133,7 +133,7 @@ func TestDirectoryInUse(t *testing.T) {
 			_, open := Open(t.Context(), Config{DataDir: dir, RaftAddr: freeAddr(t)})
 			_, survey := SurveyDirectory(dir)
 			for _, err := range []error{open, survey} {
-				if err == nil || !strings.Contains(err.Error(), "another process uses this data directory") {
+				if err == nil || !strings.Contains(err.Error(), "another process is using this data directory") {
 					t.Errorf("got %v", err)
 				} else if !strings.Contains(err.Error(), dir) {
 					t.Errorf("%q does not name the directory", err)

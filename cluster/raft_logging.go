@@ -83,14 +83,14 @@ func (s *slogSink) Accept(_ string, level hclog.Level, msg string, args ...any) 
 	switch {
 	case msg == "heartbeat timeout reached, starting election" && leader != "" && s.lastContact != nil:
 		ours = slog.LevelWarn
-		msg = "the leader is silent; starting an election"
+		msg = "lost contact with the leader; starting an election"
 		attrs = append(attrs, slog.String("peer", leader))
 		if ago, ok := s.lastContact(); ok {
 			attrs = append(attrs, slog.Int64("silenceMs", ago.Milliseconds()))
 		}
 	case msg == "failed to contact quorum of nodes, stepping down":
 		ours = slog.LevelWarn
-		msg = "no majority responds; stepping down"
+		msg = "lost contact with a majority; stepping down"
 	case msg == "Installed remote snapshot":
 		ours = slog.LevelInfo
 		msg = "installed a snapshot from the leader"

@@ -118,13 +118,13 @@ func (l *leadership) watchStart(ctx context.Context) {
 		}
 		switch still := watch.note(l.clusterView.self, sum, true, time.Now()); {
 		case still >= max(stallAfter, 2*patience):
-			l.failure.report(fmt.Errorf("this node was elected, but has made no progress in starting its term for %s; "+
-				"it exits so that another can lead", still.Round(time.Second)))
+			l.failure.report(fmt.Errorf("this node was elected, but has made no progress in initializing as the leader for %s; "+
+				"exiting so that another node can become the leader", still.Round(time.Second)))
 			return
 		case still >= patience && time.Since(watch.electionAt) >= patience:
 			watch.electionAt = time.Now()
 			if err := l.callElection(); err != nil {
-				l.log.Warn("cannot start the term, and cannot give way", "error", err)
+				l.log.Warn("cannot initialize as the leader or trigger a new election", "error", err)
 			}
 		}
 	}

@@ -70,10 +70,10 @@ func (s *starvation) watch(ctx context.Context) {
 		if starved := s.isStarved(); starved != patient {
 			patient = starved
 			if patient {
-				s.log.Warn("this process gets too little processor time; raft's timeouts are longer until it gets enough",
+				s.log.Warn("this process is starved of CPU time; increasing the Raft timeouts until it recovers",
 					"lateMs", late.Milliseconds(), "electionTimeoutMs", s.electionTimeout().Milliseconds())
 			} else {
-				s.log.Info("this process gets enough processor time again", "electionTimeoutMs", s.electionTimeout().Milliseconds())
+				s.log.Info("this process is no longer starved of CPU time", "electionTimeoutMs", s.electionTimeout().Milliseconds())
 			}
 		}
 		s.adaptTimeouts()

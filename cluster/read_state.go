@@ -160,11 +160,11 @@ func (s *State) fail(err error) {
 // time, so the advice must be safe even if the operator follows it on every node.
 func adviceFor(err error) string {
 	if logstore.OutOfSpace(err) {
-		return "nothing is lost: keep the data directory, free or add disk space, and start the node again"
+		return "no data was lost: keep the data directory, free or add disk space, and start the node again"
 	}
-	return "if this node stops again after a restart, check its disk. Only while a majority of the other nodes is healthy, replace it " +
-		"by a node with a new id and a new data directory. Otherwise keep all data directories: they may hold the only copies. " +
-		"A cluster of one node with damaged files needs its latest backup"
+	return "if this node stops again after a restart, check its disk. Replace it with a node that has a new id and a new data " +
+		"directory only if a majority of the other nodes is healthy. Otherwise keep all data directories, " +
+		"because they may contain the only copies. For a single-node cluster with damaged files, restore the latest backup"
 }
 
 // closeRows closes the store on disk. All reads from it fail afterwards.

@@ -85,17 +85,17 @@ func (p *recoveryPlan) validate() error {
 // validatePeers checks the voters of a recovered cluster.
 func validatePeers(nodeID string, peers []RecoveryPeer) error {
 	if len(peers) == 0 || len(peers) > maxRecoveryPeers {
-		return fmt.Errorf("%d peers: want this node and at most one more: three could continue without the one that has the longest log; "+
-			"let the others join with empty data directories, under new ids", len(peers))
+		return fmt.Errorf("got %d peers; specify this node and at most one more, because three could form a majority without the "+
+			"node that has the longest log; let the others join with empty data directories, under new ids", len(peers))
 	}
 	ids := make(map[string]bool)
 	addresses := make(map[string]bool)
 	for _, p := range peers {
 		if !namePattern.MatchString(p.ID) {
-			return fmt.Errorf("peer id %q: want 1 to 63 letters, digits, '.', '_' or '-'", p.ID)
+			return fmt.Errorf("invalid peer id %q; use 1 to 63 letters, digits, '.', '_' or '-'", p.ID)
 		}
 		if host, port, err := net.SplitHostPort(p.Address); err != nil || host == "" || port == "" {
-			return fmt.Errorf("address %q of peer %s: want host:port", p.Address, p.ID)
+			return fmt.Errorf("invalid address %q for peer %s; use host:port", p.Address, p.ID)
 		}
 		if ids[p.ID] || addresses[p.Address] {
 			return fmt.Errorf("peer %s at %s: duplicate id or address", p.ID, p.Address)
@@ -127,8 +127,8 @@ func recoveredApart(a, b string) string {
 	if autobackup.Origin(a) != autobackup.Origin(b) {
 		return ""
 	}
-	return ": this cluster or that one was recovered without the other; empty the data directory of the nodes that are to give " +
-		"way, and let them join under new ids"
+	return ": one of the two clusters was recovered without the other; choose the cluster to keep, " +
+		"empty the data directories of the other cluster's nodes, and let them join under new ids"
 }
 
 func (p *recoveryPlan) configuration() (c raft.Configuration) {
@@ -165,11 +165,11 @@ func applyRecovery(cfg Config, hs *handshake, store logstore.Store, snapshots *s
 		err = r.plan.validate()
 	}
 	if err == nil && r.plan.NodeID != string(hs.clusterView.self) {
-		err = fmt.Errorf("it was made for node %s, this is %s", r.plan.NodeID, hs.clusterView.self)
+		err = fmt.Errorf("it was created for node %s, but this is node %s", r.plan.NodeID, hs.clusterView.self)
 	}
 	if err != nil {
-		return fmt.Errorf("%s has a plan to recover this node that cannot be applied: %w; run syllecta recover "+
-			"again, or remove the file to start the node as it is", path, err)
+		return fmt.Errorf("%s contains a recovery plan that cannot be applied: %w; run syllecta recover again, "+
+			"or remove the file to start the node without recovery", path, err)
 	}
 
 	r.log.Warn("recovering this node with a new cluster id, new voters and a new epoch",
@@ -178,10 +178,10 @@ func applyRecovery(cfg Config, hs *handshake, store logstore.Store, snapshots *s
 	for _, step := range []func() error{r.check, r.leave, r.rewrite, r.verify, r.finish} {
 		err := step()
 		if _, refused := refusalOf(err); refused {
-			return fmt.Errorf("%s has a plan to recover this node; remove the file to start the node as it is: %w", path, err)
+			return fmt.Errorf("%s contains a recovery plan; remove the file to start the node without recovery: %w", path, err)
 		}
 		if err != nil {
-			return fmt.Errorf("recover this node by the plan in %s: %w", path, err)
+			return fmt.Errorf("apply the recovery plan in %s: %w", path, err)
 		}
 	}
 	r.log.Warn("recovered this node", "voters", r.plan.Voters, "epoch", r.plan.Epoch)
@@ -267,11 +267,11 @@ func (r *recovery) verify() error {
 	}
 
 	if want := r.plan.configuration(); !slices.Equal(got.Servers, want.Servers) {
-		return fmt.Errorf("raft would start with the voters %v: the newest snapshot is not the one just written; check that "+
-			"the clock of this machine is right", got.Servers)
+		return fmt.Errorf("raft would start with the voters %v: the newest snapshot is not the one just written; "+
+			"check this machine's clock", got.Servers)
 	}
 	if id := state.machine.Directory().ClusterID; id != r.plan.NewClusterID || last != 0 {
-		return fmt.Errorf("raft would start as cluster %s, with a log to %d", id, last)
+		return fmt.Errorf("raft would start as cluster %s, with a log that ends at index %d", id, last)
 	}
 	return nil
 }
@@ -351,7 +351,8 @@ func (s *replay) Snapshot() (_ raft.FSMSnapshot, err error) {
 		return nil, s.err
 	}
 	if !s.machine.Recover(*s.recovery) {
-		return nil, fmt.Errorf("the fences are in epoch %d and cannot continue from %d", s.machine.Epoch(), s.recovery.Epoch)
+		return nil, fmt.Errorf("the fencing tokens are in epoch %d and cannot continue from epoch %d",
+			s.machine.Epoch(), s.recovery.Epoch)
 	}
 	if s.captured, err = s.snapshots.Capture(s.machine, s.rows); err != nil {
 		return nil, err

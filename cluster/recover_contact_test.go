@@ -50,7 +50,7 @@ func TestRecoverBesideTheLiving(t *testing.T) {
 	}
 	_, err := prepare(h.cfg, RecoveryOptions{})
 	for _, other := range others {
-		wantRefused(t, err, ReasonLivingMembers, other.cfg.NodeID+" at "+other.cfg.RaftAddr+" answers", "Nothing was changed")
+		wantRefused(t, err, ReasonLivingMembers, other.cfg.NodeID+" at "+other.cfg.RaftAddr+" responds", "Nothing was changed")
 	}
 	_, err = prepare(Config{DataDir: h.cfg.DataDir}, RecoveryOptions{}) // which does not say how to ask
 	wantRefused(t, err, ReasonLivingMembers, "--node-cert-file", "--config")

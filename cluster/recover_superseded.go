@@ -289,7 +289,7 @@ func (w *recoveryWatch) mark(by raft.ServerID) {
 	l := w.leadership
 	err := writeDocument(w.path, supersededMark{documentHead{documentVersion}, l.handshake.binding.clusterID(), by})
 	if w.by == "" {
-		l.log.Error("a member was recovered as another cluster; this node grants nothing until you decide; "+
+		l.log.Error("a member was recovered as another cluster; this node grants no locks until you choose which cluster to keep; "+
 			"read the runbook with: syllecta manual emergencies/two-clusters.md",
 			"peer", by, "file", w.path)
 		if err != nil {
@@ -306,7 +306,7 @@ func (w *recoveryWatch) unmark() {
 		return
 	}
 	if err := os.Remove(w.path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		w.leadership.log.Error("cannot delete the mark of a superseded node", "error", err)
+		w.leadership.log.Error("cannot delete the file that marks this node as superseded", "error", err)
 	}
 	w.leadership.log.Info("this node is no longer superseded", "peer", w.by)
 	w.by = ""

@@ -88,7 +88,7 @@ func TestRecoveryAfterAllNodesHaveMoved(t *testing.T) {
 
 	living := hosts[1].start(t)
 	_, _, err := PrepareRecovery(t.Context(), hosts[0].cfg, RecoveryOptions{At: time.Now()})
-	wantRefused(t, err, ReasonLivingMembers, "n1 at "+hosts[1].cfg.RaftAddr+" answers")
+	wantRefused(t, err, ReasonLivingMembers, "n1 at "+hosts[1].cfg.RaftAddr+" responds")
 	closeNode(t, living)
 
 	prepare(t, hosts[0].cfg.DataDir)

@@ -171,7 +171,7 @@ func survey(dir string, then func(*Survey) error) (s Survey, err error) {
 		return s, err
 	}
 	if s.NodeID == "" || kind == "" {
-		return s, fmt.Errorf("%s is not the data directory of a node that has run", dir)
+		return s, fmt.Errorf("%s is not an initialized data directory; check --data-dir", dir)
 	}
 
 	store, err := logstore.Open(dir, logstore.Options{Kind: kind, Logger: hclog.NewNullLogger(), ReadOnly: true})
@@ -201,7 +201,7 @@ func (s *Survey) read(dir string, store logstore.Store) error {
 		return err
 	}
 	if s.LastIndex == 0 || len(s.Members) == 0 {
-		return fmt.Errorf("the node of %s has never been a member of a cluster: there is nothing to recover", dir)
+		return fmt.Errorf("the node in %s has never been a member of a cluster, so there is nothing to recover", dir)
 	}
 
 	m := state.machine
@@ -354,18 +354,18 @@ func (hs *handshake) checkLeftOut(who hello, err error) (living bool, answer str
 	own := hs.binding.clusterID()
 	switch {
 	case who.NodeID == "" && errors.As(err, &failed) && failed.Op == "dial":
-		return false, fmt.Sprintf("does not answer (%v)", err)
+		return false, fmt.Sprintf("does not respond (%v)", err)
 	case who.NodeID == "" && errors.Is(err, errNotOurs) && hs.certificates == nil:
-		return true, "answers, and may be a member that wants TLS: give this node's certificate to ask it, with --config, or with " +
-			"--node-ca-file, --node-cert-file and --node-key-file"
+		return true, "responds, and may be a member that requires TLS; to check, pass this node's certificate with --config, " +
+			"or with --node-ca-file, --node-cert-file and --node-key-file"
 	case who.NodeID == "":
-		return true, fmt.Sprintf("answers, and may be a member: %v", err)
+		return true, fmt.Sprintf("responds, and may be a member: %v", err)
 	case !who.HasState || autobackup.Origin(who.ClusterID) != autobackup.Origin(own):
-		return false, fmt.Sprintf("does not answer: %s is there now, which is no member of this cluster", who.NodeID)
+		return false, fmt.Sprintf("does not respond: its address is now used by %s, which is not a member of this cluster", who.NodeID)
 	case who.ClusterID != own:
-		return true, fmt.Sprintf("answers as %s of cluster %s, which was recovered from this one", who.NodeID, who.ClusterID)
+		return true, fmt.Sprintf("responds as %s of cluster %s, which was recovered from this one", who.NodeID, who.ClusterID)
 	}
-	return true, fmt.Sprintf("answers as %s, a member of this cluster", who.NodeID)
+	return true, fmt.Sprintf("responds as %s, a member of this cluster", who.NodeID)
 }
 
 // refuseLiving rejects a recovery that leaves out living members.
@@ -379,10 +379,9 @@ func refuseLiving(nodeID string, leftOut []LeftOut) error {
 	if len(living) == 0 {
 		return nil
 	}
-	return refuse(ReasonLivingMembers, "some members are alive: %s. Nothing was changed. "+
-		"Start %s as it is, and it follows the others again. If they "+
-		"are too few for a majority, stop them all before you recover one. --abandon-living-members makes a second "+
-		"cluster of %s all the same, without what the others have acknowledged since",
+	return refuse(ReasonLivingMembers, "some members are still running: %s. Nothing was changed. Start %s normally, "+
+		"and it rejoins them. If they are too few for a majority, stop them all before you recover one. To recover %s anyway, "+
+		"use --abandon-living-members, which creates a second cluster without the writes that the others have acknowledged since",
 		strings.Join(living, "; "), nodeID, nodeID)
 }
 

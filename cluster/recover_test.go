@@ -216,7 +216,7 @@ func TestRecoverWithAClockBehind(t *testing.T) {
 	if _, err := prepareWith(t, dir, RecoveryPeer{"n0", "10.0.0.1:4100"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := carryOut(t, dir); err == nil || !strings.Contains(err.Error(), "clock of this machine") {
+	if err := carryOut(t, dir); err == nil || !strings.Contains(err.Error(), "this machine's clock") {
 		t.Errorf("%v", err)
 	}
 	if found, err := SurveyDirectory(dir); err != nil || !found.Planned {
@@ -413,7 +413,7 @@ func TestRecoveryRefused(t *testing.T) {
 		}, "damaged"},
 		"empty":           {func(t *testing.T, dir string) { rewriteNew(t, filepath.Join(dir, recoveryFile)) }, "damaged"},
 		"newer":           {change(func(p *recoveryPlan) { p.Version = 2 }), "format version 2"},
-		"another node's":  {change(func(p *recoveryPlan) { p.NodeID, p.Voters[0].ID = "n1", "n1" }), "made for node n1"},
+		"another node's":  {change(func(p *recoveryPlan) { p.NodeID, p.Voters[0].ID = "n1", "n1" }), "created for node n1"},
 		"without voters":  {change(func(p *recoveryPlan) { p.Voters = nil }), "0 peers"},
 		"without an end":  {change(func(p *recoveryPlan) { p.LastIndex = 0 }), "incomplete"},
 		"an old epoch":    {change(func(p *recoveryPlan) { p.Epoch = 1 }), "incomplete"},
@@ -455,9 +455,9 @@ func TestSurveyRefused(t *testing.T) {
 	rewrite(t, filepath.Join(newest, "state.bin"), func(b []byte) []byte { b[len(b)/2] ^= 1; return b })
 	damageEntry(t, damagedLog, before.AppliedIndex, func(data []byte) { data[len(data)/2] ^= 1 })
 	for dir, words := range map[string]string{
-		running:                               "another process uses this data directory",
-		t.TempDir():                           "not the data directory of a node",
-		filepath.Join(t.TempDir(), "nowhere"): "not the data directory of a node",
+		running:                               "another process is using this data directory",
+		t.TempDir():                           "not an initialized data directory",
+		filepath.Join(t.TempDir(), "nowhere"): "not an initialized data directory",
 		neverFormed:                           "never been a member",
 		damagedSnapshot:                       "is damaged",
 		damagedLog:                            "log entry",

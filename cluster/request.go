@@ -33,7 +33,7 @@ type requests struct {
 // is applied and every call has stopped waiting for a lock. For its errors, see the errors of this package.
 func (q *requests) Propose(ctx context.Context, calls ...Call) ([]fsm.Result, Receipt, error) {
 	if len(calls) > MaxCallsPerProposal {
-		return nil, Receipt{}, fmt.Errorf("%d calls in one proposal: at most %d", len(calls), MaxCallsPerProposal)
+		return nil, Receipt{}, fmt.Errorf("a proposal has %d calls, but the limit is %d", len(calls), MaxCallsPerProposal)
 	}
 	if q.clusterView.draining.Load() {
 		return nil, Receipt{}, ErrNotLeader // it is transferring leadership, or has done so
@@ -93,7 +93,7 @@ func (q *requests) refuseNew(ctx context.Context, calls []Call, short shortage) 
 // sends a request for each step. So the node does not wait for free space itself: the client must wait, and then try again.
 func (q *requests) refuseErasure() error {
 	if deletionBudget(q.capacity.freeOfMajority(), q.capacity.disk.total.Load(), q.peers.facts.get()) <= 0 {
-		return diskSpent("too little disk space is free to erase events; free some, and repeat the erasure")
+		return diskSpent("not enough free disk space to erase events; free some space and try again")
 	}
 	return nil
 }

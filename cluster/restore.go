@@ -42,7 +42,7 @@ const MaxMinEpoch = 4096
 
 func checkMinEpoch(epoch uint64) error {
 	if epoch > MaxMinEpoch {
-		return fmt.Errorf("minimum epoch %d: want at most %d", epoch, MaxMinEpoch)
+		return fmt.Errorf("minimum epoch %d is too large; the limit is %d", epoch, MaxMinEpoch)
 	}
 	return nil
 }
@@ -148,7 +148,7 @@ func (b *backups) replaceState(ctx context.Context, spooled *spool, held *fsm.Di
 	if err != nil {
 		return Restored{}, err
 	}
-	metered, end := b.files.Step("making a snapshot of a backup", content, spooled.size)
+	metered, end := b.files.Step("creating a snapshot from a backup", content, spooled.size)
 	defer end()
 	backup := snaplog.NewBackup(metered, to, term)
 	date := b.state.date()
@@ -188,7 +188,7 @@ func (b *backups) settle(ctx context.Context) error {
 func restoreError(err error, installed bool) error {
 	switch {
 	case installed:
-		return fmt.Errorf("%w: leadership moved during the restore: %w", ErrOutcomeUnknown, err)
+		return fmt.Errorf("%w: the leader changed during the restore: %w", ErrOutcomeUnknown, err)
 	case errors.Is(err, raft.ErrNotLeader):
 		return ErrNotLeader
 	default:
@@ -257,7 +257,7 @@ func (b *backups) checkBackup(ctx context.Context, s *spool, options RestoreOpti
 	if r, err = s.rewound(); err != nil {
 		return Inspection{}, err
 	}
-	r, end = b.files.Step("loading a backup on trial", autobackup.ContextReader(ctx, r), s.size)
+	r, end = b.files.Step("test-loading a backup", autobackup.ContextReader(ctx, r), s.size)
 	defer end()
 	if s.identity, err = b.rehearse(r); err != nil {
 		return Inspection{}, b.refuseBackup(ctx, err)
@@ -286,7 +286,7 @@ func (b *backups) refuseBackup(ctx context.Context, err error) error {
 		return refuse(ReasonNewerSnapshot, "the backup is from a newer release than this node's %s: %v; "+
 			"upgrade all nodes first", b.cfg.Version, err)
 	case isDamage(err):
-		return refuse(ReasonBadSnapshot, "the file is no backup, or it is damaged: %v", err)
+		return refuse(ReasonBadSnapshot, "the file is not a backup, or it is damaged: %v", err)
 	default:
 		return fmt.Errorf("verify a backup: %w", err)
 	}
@@ -302,14 +302,14 @@ func (b *backups) refuseForeign(held Inspection, options RestoreOptions) error {
 	from := held.State
 	switch {
 	case from.FeatureLevel > d.FeatureLevel:
-		return refuse(ReasonNewerSnapshot, "the backup needs feature level %d, that of version %s; this cluster is at "+
-			"level %d, because not all of its nodes run that version yet, or one has --max-feature-level",
+		return refuse(ReasonNewerSnapshot, "the backup needs feature level %d (version %s), but this cluster is at level %d; "+
+			"upgrade all nodes to that version, and remove --max-feature-level if it is set",
 			from.FeatureLevel, from.FeatureVersion, d.FeatureLevel)
 	case from.ClusterID == "":
-		return refuse(ReasonBadSnapshot, "the backup is empty: its node belonged to no cluster yet")
+		return refuse(ReasonBadSnapshot, "the backup is empty: it was taken before its node joined a cluster")
 	case autobackup.Origin(from.ClusterID) != autobackup.Origin(d.ClusterID) && len(d.Tenants()) > 0 && !options.OtherCluster:
-		return refuse(ReasonOtherCluster, "the backup is of cluster %s, this is cluster %s, whose %d tenants would be lost "+
-			"with all their data; to restore it all the same, set otherCluster (--other-cluster)",
+		return refuse(ReasonOtherCluster, "the backup is from cluster %s, but this is cluster %s, "+
+			"whose %d tenants would be lost with all their data; to restore it anyway, set otherCluster (--other-cluster)",
 			from.ClusterID, d.ClusterID, len(d.Tenants()))
 	}
 	return nil
@@ -335,7 +335,7 @@ type spool struct {
 func (b *backups) spoolBackup(ctx context.Context, r io.Reader) (*spool, error) {
 	f, err := os.CreateTemp(b.cfg.DataDir, spoolPattern) // mode 0600
 	if err != nil {
-		return nil, fmt.Errorf("keep a backup until it is verified: %w", err)
+		return nil, fmt.Errorf("write the backup to a temporary file: %w", err)
 	}
 	s := &spool{file: f}
 	if err := s.fill(ctx, r, b.disk.checkSpace); err != nil {
@@ -352,7 +352,7 @@ func (s *spool) fill(ctx context.Context, r io.Reader, checkSpace func(int64) er
 			return err
 		}
 		if err := checkSpace(spoolChunk + s.size); err != nil {
-			return fmt.Errorf("no space for a backup of more than %d bytes and the state made from it: %w", s.size, err)
+			return fmt.Errorf("not enough disk space to store and restore a backup of more than %d bytes: %w", s.size, err)
 		}
 		written, err := io.CopyN(s.file, r, spoolChunk)
 		s.size += written
@@ -360,7 +360,7 @@ func (s *spool) fill(ctx context.Context, r io.Reader, checkSpace func(int64) er
 			return nil
 		}
 		if err != nil {
-			return fmt.Errorf("keep a backup until it is verified: %w", err)
+			return fmt.Errorf("write the backup to a temporary file: %w", err)
 		}
 	}
 }

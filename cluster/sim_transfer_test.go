@@ -110,7 +110,7 @@ func TestSimTransferResumesWrites(t *testing.T) {
 		next = c.others(leader)[0]
 		lost := c.writesLost(func() {
 			_, err := leader.process.Load().TransferLeadership(t.Context(), string(next.id))
-			wantRefused(t, err, ReasonNotCaughtUp, "called no election")
+			wantRefused(t, err, ReasonNotCaughtUp, "did not start an election")
 		})
 		if lost > baseElectionTimeout {
 			t.Errorf("no write for %v", lost)

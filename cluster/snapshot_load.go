@@ -50,7 +50,7 @@ func (l loader) openRows(from *snapstore.Snapshot) (fsm.Config, *snapstore.Rows,
 	}
 	dir, err := l.mkdir()
 	if err != nil {
-		return l.config, nil, fmt.Errorf("make a store of results and events: %w", err)
+		return l.config, nil, fmt.Errorf("create the store of results and events: %w", err)
 	}
 	open := snapstore.OpenRows
 	if from != nil {
@@ -169,7 +169,7 @@ func (a *applier) load(r io.Reader) (*fsm.Machine, int64, error) {
 	case guard.dropped:
 		a.failed.Store(true) // no read may mistake the empty state for the cluster's
 		a.staleness.replaced(math.MaxUint64)
-		a.halt(fmt.Errorf("dropped the state to make room for a snapshot that cannot be read: %w", err))
+		a.halt(fmt.Errorf("discarded the state to load a snapshot, but cannot read the snapshot: %w", err))
 	}
 	a.mu.Unlock()
 	a.setDropped(nil)

@@ -54,7 +54,7 @@ func TestAdviceIsSafeIfAllNodesFollowIt(t *testing.T) {
 	t.Parallel()
 	for cause, want := range map[error]string{
 		fmt.Errorf("flush: %w", syscall.ENOSPC): "keep the data directory, free or add disk space",
-		errors.New("a table is damaged"):        "Only while a majority of the other nodes is healthy",
+		errors.New("a table is damaged"):        "only if a majority of the other nodes is healthy",
 	} {
 		var got error
 		s := &State{clusterView: new(clusterView), onFailure: func(err error) { got = err }}

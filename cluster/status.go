@@ -36,7 +36,7 @@ func (n *Node) Readiness() []Check {
 		n.checkMembership(),
 		n.checkLeader(),
 		applied,
-		{Name: "processor", OK: true, Detail: choose(n.starvation.isStarved(), "this process gets too little time", "")},
+		{Name: "processor", OK: true, Detail: choose(n.starvation.isStarved(), "this process is starved of CPU time", "")},
 		n.checkDisk(),
 	}
 }
@@ -54,7 +54,7 @@ func (n *Node) checkDisk() Check {
 			ample++
 		}
 	}
-	return Check{Name: "disk", OK: ample <= len(n.clusterView.voters())/2, Detail: "free space is below the floor"}
+	return Check{Name: "disk", OK: ample <= len(n.clusterView.voters())/2, Detail: "free disk space is below the floor"}
 }
 
 func choose(condition bool, yes, no string) string {
@@ -82,7 +82,7 @@ func (n *Node) checkMembership() Check {
 		c.Detail = n.whyNoMember()
 	}
 	if !n.membership.belongs() && n.cfg.BootstrapExpect == 0 {
-		c.Detail += "; " + n.cfg.DataDir + " has no cluster's data, so check that its disk is mounted"
+		c.Detail += "; " + n.cfg.DataDir + " contains no cluster data, so check that its disk is mounted"
 	}
 	c.Detail = oneLine(c.Detail)
 	return c
@@ -95,12 +95,12 @@ func (n *Node) whyNoMember() string {
 	case n.membership.belongs():
 		return "this node is not in the cluster's configuration yet"
 	case rejected != "":
-		return "this node is in no cluster yet; rejected peers: " + rejected
+		return "this node has not joined a cluster yet; rejected peers: " + rejected
 	case len(n.cfg.Join) > 0:
-		return "this node is in no cluster yet: no node that --join names responds and is in one"
+		return "this node has not joined a cluster yet: no address in --join responds as a member of a cluster"
 	default:
-		return "this node is in no cluster: start it with --bootstrap, --bootstrap-expect or --join, or add it with " +
-			"`syllecta cluster join`"
+		return "this node has not joined a cluster: start it with --bootstrap, --bootstrap-expect or --join, " +
+			"or add it with `syllecta cluster join`"
 	}
 }
 
@@ -125,7 +125,7 @@ func (n *Node) checkLeader() Check {
 	if ok {
 		return Check{Name: "leader", OK: true, Detail: p.ID}
 	}
-	c := Check{Name: "leader", Detail: "no leader that is ready to serve is known"}
+	c := Check{Name: "leader", Detail: "no leader is known, or the leader is not ready"}
 	if n.ownFacts.get().Standing.Superseded {
 		c.Detail += "; this node is superseded by a recovered cluster; read the runbook with: syllecta manual emergencies/two-clusters.md"
 	}
@@ -144,13 +144,13 @@ func (n *Node) checkLeader() Check {
 // entries. A node that has just started can learn only from the leader which entries are committed.
 func (n *Node) checkApplied() Check {
 	if n.State.isDropped() {
-		return Check{Name: CheckApplied, Detail: "this node has dropped its state to make room for a snapshot"}
+		return Check{Name: CheckApplied, Detail: "this node has discarded its state to load a snapshot"}
 	}
 	if !n.IsLeader() && !n.State.staleness.caughtUp(n.State.applied.get()) {
 		return Check{Name: CheckApplied, Detail: "this node has not caught up with the leader since it started"}
 	}
 	if behind := n.State.behind(); behind > maxReadyBehind {
-		return Check{Name: CheckApplied, Detail: fmt.Sprintf("this node lacks entries that the leader had applied %s ago",
+		return Check{Name: CheckApplied, Detail: fmt.Sprintf("this node is missing entries that the leader applied %s ago",
 			behind.Round(time.Second))}
 	}
 	committed := n.raft.CommitIndex()

@@ -126,7 +126,7 @@ func (p *peers) checkState() {
 			c.index))
 	}
 	if before := p.differsFrom.Swap(string(c.differsFrom)); c.differsFrom != "" && before != string(c.differsFrom) {
-		p.log.Error("the states of two nodes differ; the damaged one stops when a majority of the voters answers and tells which "+
-			"it is", "peer", c.differsFrom, "index", c.index)
+		p.log.Error("the states of two nodes differ; the damaged node will stop once a majority of the voters "+
+			"responds and identifies it", "peer", c.differsFrom, "index", c.index)
 	}
 }

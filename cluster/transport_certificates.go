@@ -66,14 +66,14 @@ func loadNodeCertificates(cfg Config, want raft.ServerID) (*nodeCertificates, er
 		{cfg.NodeCAFile, "CA file"}, {cfg.NodeCertFile, "certificate file"}, {cfg.NodeKeyFile, "key file"},
 	} {
 		if file.path == "" {
-			return nil, fmt.Errorf("the node's %s is not set: set CA, certificate and key together", file.what)
+			return nil, fmt.Errorf("the node's %s is not set; set the CA, certificate and key files together", file.what)
 		}
 	}
 	c := &nodeCertificates{clusterName: cfg.ClusterName, now: time.Now}
 	files, err := NewReloaded(func() (nodeFiles, error) {
 		files, err := c.read(cfg)
 		if err == nil && want != "" && files.id != want {
-			err = fmt.Errorf("%s is the certificate of node %q, and this is %q", cfg.NodeCertFile, files.id, want)
+			err = fmt.Errorf("%s is the certificate of node %q, but this node is %q", cfg.NodeCertFile, files.id, want)
 		}
 		if err == nil {
 			want = files.id // a reload must not change the node's id
@@ -160,7 +160,7 @@ func (c *nodeCertificates) client(expect raft.ServerID) *tls.Config {
 		VerifyConnection: func(s tls.ConnectionState) error {
 			id, err := c.verify(s, x509.ExtKeyUsageServerAuth)
 			if err == nil && expect != "" && id != expect {
-				err = fmt.Errorf("the certificate is that of node %q, not of %q", id, expect)
+				err = fmt.Errorf("the certificate belongs to node %q, not %q", id, expect)
 			}
 			return err
 		},
@@ -236,10 +236,10 @@ func pathEnd(path []*x509.Certificate) time.Time {
 func (c *nodeCertificates) nodeOf(leaf *x509.Certificate) (raft.ServerID, error) {
 	clusterName, id, err := ParseNodeURI(leaf)
 	if err != nil {
-		return "", fmt.Errorf("%s is not that of a node: %w", describe(leaf), err)
+		return "", fmt.Errorf("%s is not a node certificate: %w", describe(leaf), err)
 	}
 	if clusterName != c.clusterName {
-		return "", fmt.Errorf("%s is that of node %q of cluster %q, not of cluster %q",
+		return "", fmt.Errorf("%s belongs to node %q of cluster %q, not to cluster %q",
 			describe(leaf), id, clusterName, c.clusterName)
 	}
 	return raft.ServerID(id), nil
@@ -249,14 +249,15 @@ func (c *nodeCertificates) nodeOf(leaf *x509.Certificate) (raft.ServerID, error)
 // form that NodeURI returns.
 func ParseNodeURI(cert *x509.Certificate) (clusterName, nodeID string, err error) {
 	if len(cert.URIs) != 1 {
-		return "", "", fmt.Errorf("it names %d URIs, not one such as %s", len(cert.URIs), NodeURI("cluster", "node"))
+		return "", "", fmt.Errorf("it contains %d URIs, but must contain exactly one, such as %s",
+			len(cert.URIs), NodeURI("cluster", "node"))
 	}
 	u := cert.URIs[0]
 	clusterName = u.Host
 	nodeID = strings.TrimPrefix(u.Path, nodeURIPath)
 	if !namePattern.MatchString(clusterName) || !namePattern.MatchString(nodeID) ||
 		u.String() != NodeURI(clusterName, nodeID).String() {
-		return "", "", fmt.Errorf("its URI %q is not one such as %s", u, NodeURI("cluster", "node"))
+		return "", "", fmt.Errorf("its URI %q does not have the form %s", u, NodeURI("cluster", "node"))
 	}
 	return clusterName, nodeID, nil
 }
@@ -301,13 +302,13 @@ func readCA(path string) (*x509.CertPool, error) {
 		return nil, err
 	}
 	if len(certs) > maxCACertificates {
-		return nil, fmt.Errorf("%s holds %d certificates, more than %d", path, len(certs), maxCACertificates)
+		return nil, fmt.Errorf("%s contains %d certificates, but the limit is %d", path, len(certs), maxCACertificates)
 	}
 	pool := x509.NewCertPool()
 	for _, cert := range certs {
 		if !cert.IsCA {
 			// Every certificate in the pool is trusted as it is. So this one would be accepted although no CA has signed it.
-			return nil, fmt.Errorf("%s: %s is not that of a CA", path, describe(cert))
+			return nil, fmt.Errorf("%s: %s is not a CA certificate", path, describe(cert))
 		}
 		pool.AddCert(cert)
 	}

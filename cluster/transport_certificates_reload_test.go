@@ -175,11 +175,11 @@ func TestReloadKeepsWhatIsGood(t *testing.T) {
 		{"half a file", "failed to find any PEM data", func() {
 			writeFile(t, cfg.NodeCertFile, []byte("-----BEGIN CERT"))
 		}},
-		{"another node's", `of node "n2", and this is "n1"`, func() {
+		{"another node's", `of node "n2", but this node is "n1"`, func() {
 			writeNode(t, dir, ca.issue(t, nodeTemplate("n2")), ca)
 		}},
 		{"expired", "is not valid at this time", func() { writeNode(t, dir, ca.issue(t, expired), ca) }},
-		{"no CA", "holds no certificate", func() { writeCAs(t, cfg.NodeCAFile) }},
+		{"no CA", "contains no PEM certificate", func() { writeCAs(t, cfg.NodeCAFile) }},
 		{"no file", "no such file", func() {
 			if err := os.Remove(cfg.NodeCAFile); err != nil {
 				t.Fatal(err)

@@ -238,25 +238,25 @@ func TestRefusedRoles(t *testing.T) {
 	}{
 		"HTTP certificate": {ca, func(c *x509.Certificate) {
 			c.URIs, c.DNSNames = nil, []string{"n2"}
-		}, "is not that of a node: it names 0 URIs"},
+		}, "is not a node certificate: it contains 0 URIs"},
 		"client certificate": {ca, func(c *x509.Certificate) {
 			c.URIs, c.EmailAddresses = nil, []string{"n2@example.test"}
-		}, "is not that of a node"},
+		}, "is not a node certificate"},
 		"another cluster's node": {ca, uri("syllecta://staging/node/n2"),
-			`is that of node "n2" of cluster "staging", not of cluster "syllecta"`},
+			`belongs to node "n2" of cluster "staging", not to cluster "syllecta"`},
 		"two roles": {ca, func(c *x509.Certificate) {
 			c.URIs = append(c.URIs, NodeURI("staging", "n2"))
-		}, "it names 2 URIs"},
-		"another kind of URI": {ca, uri("https://syllecta/node/n2"), "is not that of a node"},
-		"another role":        {ca, uri("syllecta://syllecta/tenant/n2"), "is not that of a node"},
-		"with a user":         {ca, uri("syllecta://root@syllecta/node/n2"), "is not that of a node"},
-		"with a port":         {ca, uri("syllecta://syllecta:1/node/n2"), "is not that of a node"},
-		"with a query":        {ca, uri("syllecta://syllecta/node/n2?x"), "is not that of a node"},
-		"with a fragment":     {ca, uri("syllecta://syllecta/node/n2#x"), "is not that of a node"},
-		"more path":           {ca, uri("syllecta://syllecta/node/n2/n3"), "is not that of a node"},
-		"encoded":             {ca, uri("syllecta://syllecta/node/n%32"), "is not that of a node"},
-		"no node":             {ca, uri("syllecta://syllecta/node/"), "is not that of a node"},
-		"other capitals":      {ca, uri("syllecta://SYLLECTA/node/n2"), `not of cluster "syllecta"`},
+		}, "it contains 2 URIs"},
+		"another kind of URI": {ca, uri("https://syllecta/node/n2"), "is not a node certificate"},
+		"another role":        {ca, uri("syllecta://syllecta/tenant/n2"), "is not a node certificate"},
+		"with a user":         {ca, uri("syllecta://root@syllecta/node/n2"), "is not a node certificate"},
+		"with a port":         {ca, uri("syllecta://syllecta:1/node/n2"), "is not a node certificate"},
+		"with a query":        {ca, uri("syllecta://syllecta/node/n2?x"), "is not a node certificate"},
+		"with a fragment":     {ca, uri("syllecta://syllecta/node/n2#x"), "is not a node certificate"},
+		"more path":           {ca, uri("syllecta://syllecta/node/n2/n3"), "is not a node certificate"},
+		"encoded":             {ca, uri("syllecta://syllecta/node/n%32"), "is not a node certificate"},
+		"no node":             {ca, uri("syllecta://syllecta/node/"), "is not a node certificate"},
+		"other capitals":      {ca, uri("syllecta://SYLLECTA/node/n2"), `not to cluster "syllecta"`},
 		"another CA":          {other, func(*x509.Certificate) {}, "is not signed by this cluster's CA"},
 		"expired": {ca, func(c *x509.Certificate) {
 			c.NotAfter = time.Now().Add(-time.Minute)
@@ -269,7 +269,7 @@ func TestRefusedRoles(t *testing.T) {
 		}, "is not valid for this end"},
 		"a very long subject": {ca, func(c *x509.Certificate) {
 			c.Subject.CommonName, c.URIs = strings.Repeat("x\n", 99), nil
-		}, "is not that of a node"},
+		}, "is not a node certificate"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -314,7 +314,7 @@ func TestRefusedSides(t *testing.T) {
 	_, err := tlsHandshake(t, &tls.Config{Certificates: []tls.Certificate{ca.issue(t, onlyClient)}}, n1.client(""))
 	wantRefusal(t, "a client's certificate of a server", err, "is not valid for this end")
 	_, err = tlsHandshake(t, n1.server(), n2.client("n3"))
-	wantRefusal(t, "another node than expected", err, `is that of node "n1", not of "n3"`)
+	wantRefusal(t, "another node than expected", err, `belongs to node "n1", not "n3"`)
 	err, _ = tlsHandshake(t, n1.server(), anyClient())
 	wantRefusal(t, "no certificate", err, "didn't provide a certificate")
 
@@ -409,26 +409,26 @@ func TestLoadNodeCertificates(t *testing.T) {
 		"no key":  {func(_ *testing.T, cfg *Config) { cfg.NodeKeyFile = "" }, "key file is not set"},
 		"no file": {func(_ *testing.T, cfg *Config) { cfg.NodeCertFile += "x" }, "node.pemx: no such file"},
 		"cluster": {func(_ *testing.T, cfg *Config) { cfg.ClusterName = "staging" },
-			`of cluster "syllecta", not of cluster "staging"`},
-		"other node": {template("n2", func(*x509.Certificate) {}, ca), `is the certificate of node "n2", and this is "n1"`},
+			`of cluster "syllecta", not to cluster "staging"`},
+		"other node": {template("n2", func(*x509.Certificate) {}, ca), `is the certificate of node "n2", but this node is "n1"`},
 		"expired": {template("n1", func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Second) }, ca),
 			"is not valid at this time"},
 		"one use": {template("n1", func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }, ca),
 			"is not valid for this end"},
-		"HTTP certificate": {template("n1", func(c *x509.Certificate) { c.URIs = nil }, ca), "is not that of a node"},
+		"HTTP certificate": {template("n1", func(c *x509.Certificate) { c.URIs = nil }, ca), "is not a node certificate"},
 		"another CA": {func(t *testing.T, cfg *Config) {
 			writeCAs(t, cfg.NodeCAFile, newTestCA(t, "x"))
 		}, "is not signed by this cluster's CA"},
-		"empty CA file":    {func(t *testing.T, cfg *Config) { writeFile(t, cfg.NodeCAFile, nil) }, "holds no certificate"},
-		"CA file of a key": {func(_ *testing.T, cfg *Config) { cfg.NodeCAFile = cfg.NodeKeyFile }, `holds a "PRIVATE KEY"`},
-		"a leaf for a CA":  {func(_ *testing.T, cfg *Config) { cfg.NodeCAFile = cfg.NodeCertFile }, "is not that of a CA"},
+		"empty CA file":    {func(t *testing.T, cfg *Config) { writeFile(t, cfg.NodeCAFile, nil) }, "contains no PEM certificate"},
+		"CA file of a key": {func(_ *testing.T, cfg *Config) { cfg.NodeCAFile = cfg.NodeKeyFile }, `of type "PRIVATE KEY"`},
+		"a leaf for a CA":  {func(_ *testing.T, cfg *Config) { cfg.NodeCAFile = cfg.NodeCertFile }, "is not a CA certificate"},
 		"too many CAs": {func(t *testing.T, cfg *Config) {
 			all := make([]*testCA, maxCACertificates+1)
 			for i := range all {
 				all[i] = ca
 			}
 			writeCAs(t, cfg.NodeCAFile, all...)
-		}, "more than 16"},
+		}, "the limit is 16"},
 		"another key": {func(t *testing.T, cfg *Config) {
 			cfg.NodeKeyFile = writeNode(t, t.TempDir(), ca.issue(t, nodeTemplate("n1")), ca).NodeKeyFile
 		}, "private key does not match"},

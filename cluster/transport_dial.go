@@ -71,7 +71,7 @@ func (hs *handshake) shakeHands(ctx context.Context, conn net.Conn, id raft.Serv
 		err = errors.Join(errNotOurs, err) // a node that expects TLS closes the connection in this way
 	}
 	if err != nil {
-		return nil, hello{}, fmt.Errorf("its hello: %w", err)
+		return nil, hello{}, fmt.Errorf("handshake: %w", err)
 	}
 	if certified != "" && certified != answer.NodeID {
 		return nil, answer, fmt.Errorf("%s uses the certificate of %s", answer.NodeID, certified)

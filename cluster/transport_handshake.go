@@ -70,9 +70,9 @@ func (hs *handshake) checkHello(kind stream, h hello, certified raft.ServerID) *
 	case kind != streamRaft && kind != streamPeer && kind != streamJoin:
 		return &Refusal{ReasonOtherCluster, fmt.Sprintf("this node does not serve streams of kind %q", byte(kind))}
 	case h.To != "" && h.To != hs.clusterView.self:
-		return &Refusal{ReasonUnknownNode, fmt.Sprintf("this is %s, not %s", hs.clusterView.self, h.To)}
+		return &Refusal{ReasonUnknownNode, fmt.Sprintf("this node is %s, not %s", hs.clusterView.self, h.To)}
 	case hs.certificates != nil && certified != h.NodeID:
-		return &Refusal{ReasonOtherCluster, fmt.Sprintf("the certificate is that of %s, not of %s", certified, h.NodeID)}
+		return &Refusal{ReasonOtherCluster, fmt.Sprintf("the certificate belongs to %s, not %s", certified, h.NodeID)}
 	}
 	return hs.checkPeer(kind, h)
 }
@@ -91,7 +91,7 @@ func (hs *handshake) checkPeer(kind stream, h hello) *Refusal {
 	switch {
 	case h.ClusterName != hs.cfg.ClusterName:
 		return &Refusal{
-			ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %q, this node to %q", h.ClusterName, hs.cfg.ClusterName),
+			ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %q, but this node belongs to %q", h.ClusterName, hs.cfg.ClusterName),
 		}
 	case kind == streamJoin:
 		if h.isRival(own) {
@@ -99,15 +99,15 @@ func (hs *handshake) checkPeer(kind stream, h hello) *Refusal {
 		}
 		return nil
 	case own == "" || h.ClusterID != own:
-		return &Refusal{ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %s, this node to %s",
+		return &Refusal{ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %s, but this node belongs to %s",
 			orNone(h.ClusterID), orNone(own))}
 	}
 	return hs.clusterView.check(h.NodeID, h.DiskID)
 }
 
 func differentDisk(id raft.ServerID) string {
-	return fmt.Sprintf("%s is a member with another data directory: with the present one, as after a lost disk or volume, "+
-		"it has lost its log and its votes, so it must not continue as %s; "+
+	return fmt.Sprintf("%s is a member with another data directory, for example after a lost disk or volume. "+
+		"Without its log and voting history it cannot continue as %s; "+
 		"remove %s from the cluster and let this machine join under a new id", id, id, id)
 }
 
@@ -143,10 +143,10 @@ func (hs *handshake) checkResponse(kind stream, to raft.ServerID, answer hello) 
 		return &rejection{answer}
 	}
 	if to != "" && answer.NodeID != to {
-		return fmt.Errorf("%s answers where %s should be", answer.NodeID, to)
+		return fmt.Errorf("%s responded at the address of %s", answer.NodeID, to)
 	}
 	if r := hs.checkPeer(kind, answer); r != nil {
-		return fmt.Errorf("%s is no peer of this node: %w", answer.NodeID, r)
+		return fmt.Errorf("%s is not a peer of this node: %w", answer.NodeID, r)
 	}
 	return nil
 }
@@ -212,7 +212,7 @@ func writeHello(w io.Writer, kind stream, h hello) error {
 		return err
 	}
 	if len(body) > maxHelloBytes {
-		return fmt.Errorf("a hello of %d bytes: at most %d", len(body), maxHelloBytes)
+		return fmt.Errorf("the handshake message has %d bytes, but the limit is %d", len(body), maxHelloBytes)
 	}
 	b := append([]byte(helloMagic), helloVersion, byte(kind))
 	b = binary.LittleEndian.AppendUint16(b, uint16(len(body)))
@@ -230,18 +230,18 @@ func readHello(r io.Reader) (kind stream, h hello, err error) {
 		return 0, h, err
 	}
 	if head[4] != helloVersion {
-		return 0, h, fmt.Errorf("it speaks version %d of the protocol between nodes, this node version %d", head[4], helloVersion)
+		return 0, h, fmt.Errorf("it uses version %d of the node-to-node protocol, but this node uses version %d", head[4], helloVersion)
 	}
 	size := binary.LittleEndian.Uint16(head[6:])
 	if size > maxHelloBytes {
-		return 0, h, fmt.Errorf("a hello of %d bytes: at most %d", size, maxHelloBytes)
+		return 0, h, fmt.Errorf("the handshake message has %d bytes, but the limit is %d", size, maxHelloBytes)
 	}
 	body := make([]byte, size)
 	if _, err := io.ReadFull(r, body); err != nil {
 		return 0, h, err
 	}
 	if err := json.Unmarshal(body, &h); err != nil {
-		return 0, hello{}, fmt.Errorf("invalid hello: %w", err)
+		return 0, hello{}, fmt.Errorf("invalid handshake message: %w", err)
 	}
 	if err := h.validate(); err != nil {
 		return 0, hello{}, err
@@ -267,7 +267,7 @@ func (h hello) validate() error {
 		"version":      len(h.Version) <= maxHelloTextBytes,
 	} {
 		if !ok {
-			return fmt.Errorf("invalid hello: its %s is not allowed", what)
+			return fmt.Errorf("invalid handshake message: invalid %s", what)
 		}
 	}
 	return nil

@@ -70,9 +70,9 @@ func TestHelloRefused(t *testing.T) {
 		words string
 	}{
 		"another protocol":  {[]byte("GET / HTTP/1.1\r\n\r\n"), "does not speak"},
-		"a newer version":   {change(4, 2), "version 2 of the protocol between nodes, this node version 1"},
-		"far too long":      {change(7, 0xff), "at most 4096"},
-		"no JSON":           {change(8, '['), "invalid hello"},
+		"a newer version":   {change(4, 2), "version 2 of the node-to-node protocol, but this node uses version 1"},
+		"far too long":      {change(7, 0xff), "the limit is 4096"},
+		"no JSON":           {change(8, '['), "invalid handshake message"},
 		"cut off":           {good.Bytes()[:20], "EOF"},
 		"cut off at once":   {nil, "EOF"},
 		"cut off in a head": {good.Bytes()[:5], "EOF"},

@@ -249,7 +249,7 @@ func TestPeerService(t *testing.T) {
 	}
 	var found BootstrapReply
 	err := c.handshake.ask(t.Context(), to, methodBootstrap, BootstrapRequest{Voters: []raft.ServerID{"n0", "n1"}}, &found)
-	if err != nil || found.Agreed || found.Reason != "it is a member of a cluster already" {
+	if err != nil || found.Agreed || found.Reason != "it is already a member of a cluster" {
 		t.Errorf("%+v, %v", found, err)
 	}
 	// A mistake of the caller's does not cost the connection.

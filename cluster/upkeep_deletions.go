@@ -73,7 +73,7 @@ func (n *Node) awaitSpace(ctx context.Context, step *fsm.DeletionStep, debts *st
 		// Warn only after having waited for diskReportLag, because the members' next measurements of their free space may
 		// end the wait.
 		if why != "" && why != n.ownFacts.get().DeletionsWait && time.Since(start) >= diskReportLag {
-			n.log.Warn("deletions wait", "reason", why)
+			n.log.Warn("deletions are paused", "reason", why)
 			n.ownFacts.update(func(f *Facts) { f.DeletionsWait = why })
 		}
 		if why == "" || !ctxtime.Sleep(ctx, diskReportLag) {

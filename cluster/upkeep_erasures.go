@@ -45,7 +45,7 @@ func openErasures(path string, log *slog.Logger) *erasures {
 	switch err := readDocument(path, &d); {
 	case errors.Is(err, fs.ErrNotExist):
 	case err != nil:
-		log.Warn("cannot read when data was erased; this node scrubs its files now", "error", err)
+		log.Warn("cannot read the time of the last erasure; scrubbing files now", "error", err)
 		e.oldest = time.UnixMilli(1)
 	case d.ErasedAt.After(time.Now()): // the clock was set back
 		e.oldest = time.Now()
@@ -120,7 +120,7 @@ func (e *erasures) Save() {
 		err = writeDocument(e.path, erasedDocument{documentHead{documentVersion}, oldest})
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		e.log.Warn("cannot save when data was erased; after a restart, this node may not scrub its files", "error", err)
+		e.log.Warn("cannot save the time of the last erasure; after a restart, this node may not scrub its files", "error", err)
 		return
 	}
 	e.saved = oldest

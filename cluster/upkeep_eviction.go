@@ -37,7 +37,7 @@ func (n *Node) evictPayloads(ctx context.Context) {
 		}
 		if freed > 0 && time.Since(warnedAt) >= time.Hour {
 			warnedAt = time.Now()
-			n.log.Warn("evicting the payloads of delivered events, because a node's disk is low")
+			n.log.Warn("evicting the payloads of delivered events, because a node is low on disk space")
 		}
 	}
 }

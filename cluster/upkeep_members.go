@@ -85,7 +85,7 @@ func (d *stepDebts) take(bytes int64, members []peerStatus) (wait string) {
 		switch {
 		case next[m.ID] <= deletionBudget(m.DiskFree, m.DiskTotal, m.Facts):
 		case m.Applied < d.last || members[i].gone:
-			wait = fmt.Sprintf("%s has little free disk space, and must catch up first", m.ID)
+			wait = fmt.Sprintf("%s is low on disk space, and must catch up first", m.ID)
 		default:
 			wait = fmt.Sprintf("%s has too little free disk space", m.ID)
 			delete(d.bytes, m.ID)

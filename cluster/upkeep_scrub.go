@@ -56,7 +56,8 @@ func (n *Node) scrubWhenDue(ctx context.Context) {
 		retry = 0
 		n.log.Info("removed erased data from the files", "elapsedMs", time.Since(start).Milliseconds())
 		if n.sealer == nil {
-			n.log.Warn("free pages of the log store boltdb may keep erased data; `syllecta log-store convert --to wal` removes it")
+			n.log.Warn("free pages in the boltdb log store may still contain erased data; " +
+				"remove it with `syllecta log-store convert --to wal`")
 		}
 	}
 }
@@ -89,7 +90,7 @@ func (n *Node) scrub(ctx context.Context) error {
 		return err
 	}
 	if err := n.logWatch.DropLogBefore(next); err != nil {
-		return fmt.Errorf("shorten the log: %w", err)
+		return fmt.Errorf("truncate the log: %w", err)
 	}
 	if n.sealer == nil {
 		return nil
@@ -111,7 +112,7 @@ func (n *Node) awaitMembers(ctx context.Context, index uint64) error {
 		}
 		if id := members[at].reply.ID; id != logged && time.Since(start) > peerFresh {
 			logged = id
-			n.log.Warn("the scrub waits for a member that needs the log; start that member, or remove it from the cluster",
+			n.log.Warn("scrub is waiting for a member that needs the log; start that member, or remove it from the cluster",
 				"member", id)
 		}
 		if !ctxtime.Sleep(ctx, pingEvery) {
@@ -190,7 +191,7 @@ func (n *Node) sealLog(ctx context.Context, index uint64) (next uint64, err erro
 		applied := n.applied.get()
 		n.ownFacts.update(func(f *Facts) { f.WantedIndex = applied + 1 })
 		if next == 0 || applied < next {
-			return errors.New("the cluster commits no entry, and the log cannot be shortened without one")
+			return errors.New("the log cannot be truncated until the cluster commits a new entry")
 		}
 		return nil
 	})

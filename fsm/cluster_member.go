@@ -115,7 +115,7 @@ func (s *sectionReader) readMember(d *decoder) error {
 func (d *Directory) load(x *Member) error {
 	switch {
 	case d.Member(x.NodeID) != nil:
-		return fmt.Errorf("%w: member twice", ErrMalformed)
+		return fmt.Errorf("%w: duplicate member", ErrMalformed)
 	case x.Removed() && len(d.removed) < MaxRemovedMembers:
 		d.removed = append(d.removed, x)
 	case !x.Removed() && len(d.removed) == 0 && len(d.members) < MaxMembers:

@@ -146,7 +146,7 @@ func (s *sectionReader) readDeletion(d *decoder) error {
 	case (x.Scope == "") != (x.Whole || x.EndedAtMs != 0): // Only a running deletion of records has a scope, and it must have one.
 		d.fail("scope of a deletion")
 	case len(*list) == most || s.m.deletions.runningAt(x.Number) >= 0:
-		d.fail("deletion twice or too many")
+		d.fail("duplicate deletion, or too many deletions")
 	}
 	*list = append(*list, x)
 	return d.finish()

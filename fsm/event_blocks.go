@@ -134,7 +134,7 @@ func cutUvarint(b []byte) (v uint64, rest []byte) {
 	return v, b[n:]
 }
 
-var errTallyCutShort = errors.New("a tally is cut short")
+var errTallyCutShort = errors.New("an event counter is truncated")
 
 func appendTally(b []byte, t groupTally) []byte {
 	if t.events == 0 {

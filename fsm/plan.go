@@ -224,7 +224,7 @@ func (s *sectionReader) readPlan(d *decoder) error {
 	dir := s.m.directory
 	switch {
 	case dir.Plan(p.Name) != nil:
-		return fmt.Errorf("%w: plan twice", ErrMalformed)
+		return fmt.Errorf("%w: duplicate plan", ErrMalformed)
 	case len(dir.plans) >= MaxPlans:
 		return fmt.Errorf("%w: too many plans", ErrMalformed)
 	}

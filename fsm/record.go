@@ -222,7 +222,7 @@ func (s *sectionReader) readLock(d *decoder) error {
 func (m *Machine) takeLock(l *store.Lock) error {
 	key := m.hasher.Key(l.Key)
 	if _, twice := m.locks.Get(key); twice {
-		return fmt.Errorf("%w: lock twice", ErrMalformed)
+		return fmt.Errorf("%w: duplicate lock", ErrMalformed)
 	}
 	m.locks.Put(key, l, m.clockMs)
 	return nil

@@ -215,7 +215,7 @@ func (s *sectionReader) readStored(d *decoder) error {
 
 	stored := &s.m.stored
 	if int(tenant) <= len(stored.byTenant) || s.m.directory.Tenant(tenant) == nil {
-		return fmt.Errorf("%w: stored bytes without a tenant, or twice", ErrMalformed)
+		return fmt.Errorf("%w: duplicate stored bytes, or stored bytes without a tenant", ErrMalformed)
 	}
 	for len(stored.byTenant) < int(tenant)-1 {
 		stored.byTenant = append(stored.byTenant, tenantBytes{})

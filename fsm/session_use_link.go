@@ -108,7 +108,7 @@ func (s *sectionReader) readLink(d *decoder) error {
 	}
 	links := &s.m.directory.usedLinks
 	if len(*links) >= MaxUsedLinks || slices.ContainsFunc(*links, func(other usedLink) bool { return other.id == l.id }) {
-		return fmt.Errorf("%w: used link twice or too many", ErrMalformed)
+		return fmt.Errorf("%w: duplicate used link, or too many used links", ErrMalformed)
 	}
 	*links = append(*links, l)
 	return nil

@@ -177,7 +177,7 @@ func (s *sectionReader) readState(d *decoder) error {
 	m := s.m
 	s.states++
 	if s.states > 1 {
-		return fmt.Errorf("%w: state twice", ErrMalformed)
+		return fmt.Errorf("%w: duplicate state", ErrMalformed)
 	}
 	m.clockMs = d.integer(0, MaxTimestampMs, "clock")
 	m.directory.WallOffsetMs = d.integer(-MaxTimestampMs, MaxTimestampMs, "offset of the wall clocks")

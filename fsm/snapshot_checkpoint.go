@@ -15,7 +15,7 @@ import (
 // go with the checkpoint.
 
 // ErrRowsApart means that a snapshot is a checkpoint, and lacks the results and events.
-var ErrRowsApart = errors.New("the file is a part of a node's checkpoint, whose results and events are in the directory beside it")
+var ErrRowsApart = errors.New("the file is only part of a node's checkpoint; the results and events are in the directory next to it")
 
 var appliedRow = []byte{store.KindSummary, 'a'}
 
@@ -54,7 +54,7 @@ func Open(cfg Config, r *snapshot.Reader) (_ *Machine, err error) {
 		return nil, fmt.Errorf("open a checkpoint: %w", err)
 	}
 	if applied, _ := m.rows.Get(appliedRow); !s.rowsApart || !bytes.Equal(applied, m.applied()) {
-		return nil, fmt.Errorf("open a checkpoint: %w: the rows are not those of index %d", ErrMalformed, m.index)
+		return nil, fmt.Errorf("open a checkpoint: %w: its results and events do not match index %d", ErrMalformed, m.index)
 	}
 	m.records.Load()
 	m.events.load(m.directory)

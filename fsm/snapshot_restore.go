@@ -34,7 +34,7 @@ func Restore(cfg Config, r *snapshot.Reader) (_ *Machine, err error) {
 // importedBytes is how many bytes of rows Restore commits at a time.
 const importedBytes = 256 << 10
 
-var errRecordTwice = fmt.Errorf("%w: record twice", ErrMalformed)
+var errRecordTwice = fmt.Errorf("%w: duplicate record", ErrMalformed)
 
 // sectionReader decodes the sections of a snapshot. The sections for the state, tenants, keys, usage and members have a
 // limited size, and are stored in the field m. There may be any number of locks and records, so they are passed to takeLock

@@ -489,7 +489,7 @@ func (s *sectionReader) readSource(d *decoder) error {
 	case NotFound:
 		return fmt.Errorf("%w: destination without a source", ErrMalformed)
 	case Conflict:
-		return fmt.Errorf("%w: source twice", ErrMalformed)
+		return fmt.Errorf("%w: duplicate source", ErrMalformed)
 	case LimitReached:
 		return fmt.Errorf("%w: too many sources of a tenant, or destinations of a source", ErrMalformed)
 	}

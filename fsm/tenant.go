@@ -199,7 +199,7 @@ func (s *sectionReader) readTenant(d *decoder) error {
 	case int(t.ID) != len(dir.tenants)+1:
 		return fmt.Errorf("%w: tenant out of order", ErrMalformed)
 	case dir.TenantByName(t.Slug) != nil || dir.TenantByName(t.PublicID) != nil:
-		return fmt.Errorf("%w: tenant twice", ErrMalformed)
+		return fmt.Errorf("%w: duplicate tenant", ErrMalformed)
 	}
 	dir.setTenant(t)
 	return nil

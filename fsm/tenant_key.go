@@ -238,7 +238,7 @@ func (s *sectionReader) readKey(d *decoder) error {
 	case dir.Tenant(k.Tenant) == nil:
 		return fmt.Errorf("%w: key without a tenant", ErrMalformed)
 	case dir.KeyByHash(k.Hash) != nil || dir.key(k.Tenant, k.PublicID) != nil:
-		return fmt.Errorf("%w: key twice", ErrMalformed)
+		return fmt.Errorf("%w: duplicate key", ErrMalformed)
 	case len(dir.Keys(k.Tenant)) >= MaxKeysPerTenant:
 		return fmt.Errorf("%w: too many keys of a tenant", ErrMalformed)
 	}

@@ -427,7 +427,7 @@ func (s *sectionReader) readDay(d *decoder) error {
 		if u.counts[x-1] == 0 {
 			u.counts[x-1] = n
 		} else {
-			d.fail("meter twice")
+			d.fail("duplicate meter")
 		}
 	}
 	if d.err == nil && (s.m.directory.Tenant(tenant) == nil || !u.any()) {

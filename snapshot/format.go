@@ -38,7 +38,7 @@ var (
 	// ErrTruncated means that the input ends before the snapshot does.
 	ErrTruncated = errors.New("snapshot is truncated")
 	// ErrNewerFormat means that the file header is intact, but a later release wrote it in a newer format.
-	ErrNewerFormat = errors.New("snapshot format is newer than this release reads")
+	ErrNewerFormat = errors.New("snapshot format is newer than this release supports")
 )
 
 // SectionID identifies a section. The caller chooses the values and their meaning.

@@ -205,7 +205,7 @@ func (r *Reader) readFileHeader() error {
 	r.version = binary.LittleEndian.Uint16(header[8:])
 	switch reserved := binary.LittleEndian.Uint16(header[10:]); {
 	case r.version > FormatVersion:
-		return fmt.Errorf("%w: version %d at byte 8, up to version %d is read", ErrNewerFormat, r.version, FormatVersion)
+		return fmt.Errorf("%w: version %d at byte 8, but it reads only up to version %d", ErrNewerFormat, r.version, FormatVersion)
 	case r.version == 0:
 		return corrupt(8, "format version 0")
 	case reserved != 0:

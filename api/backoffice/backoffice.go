@@ -82,6 +82,9 @@ func New(cfg Config) (*Backoffice, error) {
 		}
 		b.mux.Handle(row.pattern, b.handler(row))
 	}
+	if !cfg.Closed {
+		b.mux.Handle("GET "+root+"/{$}", http.RedirectHandler(root, http.StatusMovedPermanently))
+	}
 	if cfg.NoToken {
 		b.mux.Handle(root, b.handler(&noTokenRow))
 		b.mux.Handle(root+"/", b.handler(&noTokenRow))

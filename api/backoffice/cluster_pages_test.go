@@ -124,5 +124,5 @@ func TestClusterPageShowsTheLastHour(t *testing.T) {
 	s.Config.Now = func() time.Time { return time.UnixMilli(n.NowMs) }
 	b := apitest.SignedIn(t, s, fakenode.AdminToken)
 	b.Want(b.Send("GET", clusterPage, nil), 200, "n1 became leader after 0.6 s.", "n1</h3><p>leader since 11:56", "n2</h3><p>follower<", "n3</h3><p>former leader, down",
-		"<b>1,170</b>", "<b>5.9 ms</b>", "31 ms at the leader change", "Last backup: 02:00, 31 MB, on n2.", "<b>n2</b> lacks the key-encryption key")
+		"<b>1,170</b>", "<b>5.9 ms</b>", "31 ms at the leader change", "Last backup: 02:00, 31 MB, on n2.", "<b>n2</b> is missing the key-encryption key")
 }

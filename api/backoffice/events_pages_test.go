@@ -116,7 +116,7 @@ func TestEventActions(t *testing.T) {
 	n.Report(n.Events["s2"], fsm.Attempt{StatusCode: 500}, fsm.DeliveryRetry)
 	b.Want(b.Send("GET", s2, nil), 200, "Deliver now")
 	done(b.Send("POST", s2+"/replay", nil), s2+"#outcome")
-	b.Want(b.Send("POST", s2+"/replay", nil), 409, "the event is due already", "Request")
+	b.Want(b.Send("POST", s2+"/replay", nil), 409, "the event is already due", "Request")
 	b.Want(b.Send("GET", s2+"/ignore", nil), 200, "Ignore this event?", "as long as its payload is stored")
 	done(b.Send("POST", s2+"/ignore?next="+url.QueryEscape(list+"?status=queued"), nil), list+"?status=queued")
 	b.Want(b.Send("GET", s2, nil), 200, "it will not be delivered", "Payload expires", "Allow resend")

@@ -136,7 +136,7 @@ func parseForm(body string) (url.Values, error) {
 		}
 	}
 	if text, err := url.QueryUnescape(body); err == nil && !utf8.ValidString(text) {
-		return nil, errors.New("its text is not UTF-8")
+		return nil, errors.New("the text is not valid UTF-8")
 	}
 	return url.ParseQuery(body)
 }

@@ -34,7 +34,7 @@ func TestNoRouteActsOnABadForm(t *testing.T) {
 			{body: good, lost: 1, status: 400, says: "was interrupted"},
 			{body: good + "%2", status: 400, says: "malformed"},
 			{body: good + ";b=c", status: 400, says: "malformed"},
-			{body: good + "%ff", status: 400, says: "not UTF-8"},
+			{body: good + "%ff", status: 400, says: "not valid UTF-8"},
 			{body: `{"a":1}`, status: 400, says: "malformed"},
 			{body: good, query: "type=%zz", status: 400, says: "URL is malformed"},
 			{body: good, header: "Content-Type: application/json", status: 415, says: formType},

@@ -327,3 +327,14 @@ func TestOverviewOnThe31st(t *testing.T) {
 	b := apitest.SignedIn(t, s, key)
 	b.Want(b.Send("GET", "/backoffice/t/demo", nil), 200, "4 duplicates stopped in December.")
 }
+
+func TestTrailingSlashLeadsToTheBackoffice(t *testing.T) {
+	t.Parallel()
+	n, key := fakenode.New(t, "n1")
+	b := apitest.SignedIn(t, apitest.NewServer(t, n, nil), key)
+	w := b.Send("GET", "/backoffice/", nil)
+	b.Want(w, 301)
+	if got, want := w.Header().Get("Location"), "/backoffice"; got != want {
+		t.Errorf("got the location %q, want %q", got, want)
+	}
+}

@@ -16,7 +16,7 @@ func TestLimitsTakeWhatFlagsTake(t *testing.T) {
 		fault              string
 	}{
 		{"monthlyClaims", "\ufeff1 000 000 ", "", 1e6, ""},
-		{"monthlyClaims", "1.000", "", 0, "decimals or thousands"},
+		{"monthlyClaims", "1.000", "", 0, "three digits is ambiguous"},
 		{"monthlyClaims", "-1", "", 0, "too small"},
 		{"maxStoredBytes", "1GB", "MB", 1e9, ""},
 		{"maxStoredBytes", "1,500", "MB", 15e8, ""},

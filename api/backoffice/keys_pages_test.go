@@ -87,7 +87,7 @@ func TestKeyPagesOfferNoMoreThanTheVisitorHas(t *testing.T) {
 			t.Errorf("the form offers %s", text)
 		}
 	}
-	b.Want(b.Send("POST", list+"/new", url.Values{"name": {"x"}, "may": {"records:write"}}), 403, "a key gives no more than it has")
+	b.Want(b.Send("POST", list+"/new", url.Values{"name": {"x"}, "may": {"records:write"}}), 403, "an API key cannot grant permissions that it does not have")
 	b.Want(b.Send("POST", list+"/new", url.Values{"name": {"x"}, "may": {"usage:read"}, "end": {"never"}}), 200, "Read usage, until ")
 	if shown := b.Send("GET", list, nil).Body.String(); strings.Contains(shown, "key_a/revoke") {
 		t.Error("the visitor's own key has a button that cannot work")

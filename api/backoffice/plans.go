@@ -293,13 +293,24 @@ func savePlan(ctx context.Context, v *visit) (page, error) {
 		return redirect(plansPath), nil
 	}
 
-	// Mark each field that the error names.
+	rejected := rejectedField(err)
 	for _, field := range f.Fields {
-		if strings.Contains(err.Error(), field.Name) && client.CodeOf(err) != "upgrade_pending" {
+		if field.Name == rejected {
 			field.Error = "This is too large."
 		}
 	}
 	return v.formAgain(f, err)
+}
+
+// rejectedField returns the name of the field whose value the API has rejected, or "". An error response has no field for
+// that name, but the detail of invalid_field begins with it.
+func rejectedField(err error) string {
+	rejection, ok := errors.AsType[*client.Error](err)
+	if !ok || rejection.Code != "invalid_field" {
+		return ""
+	}
+	name, _, _ := strings.Cut(rejection.Detail, " ")
+	return name
 }
 
 // checkPlanIsNew refuses a name that is taken, because the API would replace the limits of the existing plan.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/internal/phrase"
 )
 
 // home redirects to the first page that the visitor may see. If the cluster has no tenant, that is the form for a new
@@ -51,7 +52,7 @@ func signIn(ctx context.Context, v *visit) (page, error) {
 
 // Expired returns "expired on" and the date if the API has refused an expired key. Otherwise it returns "".
 func (p problem) Expired() string {
-	if at := strings.Index(p.Detail, "expired on "); at >= 0 && p.Code == "invalid_api_key" {
+	if at := strings.Index(p.Detail, phrase.ExpiredOn); at >= 0 && p.Code == "invalid_api_key" {
 		when, _, _ := strings.Cut(p.Detail[at:], ";")
 		return when
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/internal/phrase"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/internal/words"
 )
@@ -163,7 +164,7 @@ func (r *warningRow) describeKeyExpiry(v *visit) {
 		r.Path = root
 	}
 	r.setBadge(1, "expiring")
-	if at := strings.LastIndex(r.Text, " expires in "); at >= 0 {
+	if at := strings.LastIndex(r.Text, phrase.ExpiresIn); at >= 0 {
 		r.Subject = r.Text[:at]
 		r.Rest = r.Text[at+1:]
 	}

@@ -314,7 +314,7 @@ func saySuspension(queued int64) string {
 	if queued > 0 {
 		text += count(queued, "queued event", "queued events") + " will be held. "
 	}
-	return text + "Events that arrive during the suspension are ignored and their payloads are discarded, so they cannot be replayed."
+	return text + "Events that arrive during the suspension are ignored. You can replay them later, while their payloads are still stored."
 }
 
 // saySources returns the headline of the list of sources. The parameter `stopped` is the number of sources whose settings

@@ -71,7 +71,7 @@ type flight struct {
 
 // errSendAlone says that a batch was refused for a reason that may not apply to this operation, so the operation should be
 // sent alone.
-var errSendAlone = errors.New("the operation needs a request of its own")
+var errSendAlone = errors.New("the operation must be sent in a separate request")
 
 // serverIsOld reports whether a server has recently refused batchPath. Then only claims can be batched, with POST
 // /v1/records.

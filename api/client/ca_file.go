@@ -44,7 +44,7 @@ func transportFor(caFile string) (*pool, error) {
 	}
 	roots := x509.NewCertPool()
 	if !roots.AppendCertsFromPEM(pem) {
-		return nil, fmt.Errorf("CA file %s: it has no certificate in PEM", caFile)
+		return nil, fmt.Errorf("CA file %s contains no certificate in PEM format", caFile)
 	}
 	if len(caPools.byContent) == maxCAPools {
 		clear(caPools.byContent) // existing clients keep their pools

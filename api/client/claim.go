@@ -339,7 +339,7 @@ func (c *Client) readRefused(ctx context.Context, r *claimRequest, mismatch erro
 	case found.State == "lapsed" && r.reconciles:
 		return c.takeOver(ctx, r, found.Fingerprint)
 	case found.State == "lapsed":
-		return Claim{}, fmt.Errorf("%w: an earlier caller began the work and saved no result; find out what happened, then "+
+		return Claim{}, fmt.Errorf("%w: an earlier caller started the work but saved no result; find out what happened, then "+
 			"complete or delete the record%s", ErrOutcomeUnknown, ownerNote(found.Owner))
 	default: // locked, or released a moment ago
 		r.noteHolder(found.LeaseRemainingMs)
@@ -431,7 +431,7 @@ func (c *Client) readByClaim(ctx context.Context, r *claimRequest, forbidden err
 	})
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf("%w; a claim in place of the read: %v", forbidden, err)
+		return nil, fmt.Errorf("%w; the fallback to a claim also failed: %v", forbidden, err)
 	case !found.Locked:
 		return &types.RecordState{Record: found.Record, Fingerprint: found.Fingerprint}, nil
 	case found.Fingerprint != "":

@@ -172,7 +172,7 @@ func errorOf(resp *http.Response, body []byte) *Error {
 		host := resp.Request.URL.Host
 		e.Problem = types.Problem{Title: host + " responded with " + resp.Status, Detail: failedChecks(string(body))}
 		if strings.Contains(string(body), "HTTP request to an HTTPS server") { // the text with which a TLS server of net/http responds
-			e.Title = host + " speaks TLS: name it with https://"
+			e.Title = host + " speaks TLS; use an https:// URL"
 		}
 	}
 	e.Status = resp.StatusCode

@@ -105,7 +105,7 @@ func playNode() *httptest.Server {
 				`"createdAt":"2026-11-23T10:00:00.000Z","secret":"ck_secret"}`)
 		default:
 			w.WriteHeader(http.StatusNotFound)
-			io.WriteString(w, `{"title":"The tenant does not exist","status":404,"detail":"no tenant has that slug or id",`+
+			io.WriteString(w, `{"title":"Tenant not found","status":404,"detail":"no tenant has that slug or id",`+
 				`"code":"unknown_tenant","requestId":"5f2b"}`)
 		}
 	}))

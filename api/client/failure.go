@@ -64,8 +64,8 @@ func (l *Lock) failWork(ctx, working context.Context, failure error) error {
 	if kind == plainFailure && isProtected && !l.isLost() {
 		l.declined.Store(l.earlierDeclined != nil)
 		if l.client.guessed.add(r.Scope) {
-			l.warn("syllecta: an unknown error has freed a protected key, so the work may take effect twice; "+
-				"name the errors that prove that nothing happened with SafeErrors", "type", fmt.Sprintf("%T", failure))
+			l.warn("syllecta: released a protected key after an unrecognized error, so the work may run twice; "+
+				"use SafeErrors to list the errors that guarantee that nothing happened", "type", fmt.Sprintf("%T", failure))
 		}
 	}
 	return l.fail(ctx, failure, kind)

@@ -124,7 +124,7 @@ func (c *Client) Lock(ctx context.Context, scope, key string, options ...ClaimOp
 const maxClaims = 8
 
 var (
-	errClaimAgain = errors.New("the caller has to claim again")
+	errClaimAgain = errors.New("the caller must claim again")
 	errNeverBegun = fmt.Errorf("%w, %d times before the work could begin", ErrLockLost, maxClaims)
 )
 
@@ -267,7 +267,7 @@ func (l *Lock) CompleteFirst(ctx context.Context, results iter.Seq[types.Result]
 	l.kept.Store(true)
 	l.saves.Add(1)
 
-	err := errors.New("there is no result; nothing was saved")
+	err := errors.New("the result is missing; nothing was saved")
 	var left []types.Result // the results for the background, once a save has got no definite response
 	for r := range results {
 		if invalid := checkJSON(r.Headers, r.Body); invalid != nil {

@@ -146,7 +146,7 @@ func encodesItself(t reflect.Type) bool {
 func (l *Lock) warnOfLoss(value any) {
 	if loss := lossIn(reflect.ValueOf(value), 0); loss != "" {
 		if _, warned := l.client.losses.LoadOrStore(loss, nil); !warned {
-			l.warn("syllecta: the saved value lacks a part; give Once an Encoder and a Decoder", "lost", loss)
+			l.warn("syllecta: part of the value was lost in JSON encoding; pass an Encoder and a Decoder to Once", "lost", loss)
 		}
 	}
 }

@@ -51,7 +51,7 @@ func (c *Client) Observe(ctx context.Context, o Observation) {
 	}
 	defer func() {
 		if failure := recover(); failure != nil && c.observerFailures.add(o.Scope) {
-			warnAbout(o.Scope, o.Key, "syllecta: the observer has panicked; further panics in this scope are not logged",
+			warnAbout(o.Scope, o.Key, "syllecta: the observer panicked; further panics in this scope are not logged",
 				"panic", fmt.Sprint(failure))
 		}
 	}()

@@ -203,7 +203,7 @@ func (r *claimRequest) explainMismatch(mismatch error) error {
 		return mismatch
 	}
 	explained := *problem
-	explained.Detail += "; that request may have had its effect, so retry it first, " +
+	explained.Detail += "; that request may have taken effect, so retry it first, " +
 		"or add ReconcileOthers if reconcile searches by the key alone"
 	return &explained
 }
@@ -222,7 +222,7 @@ func (l *Lock) releaseOthersLock(ctx context.Context) error {
 func typed[F any](option any, into *F) error {
 	f, fits := option.(F)
 	if option != nil && !fits {
-		return fmt.Errorf("an option of Once has a %T; it must be a %s; nothing was done", option, reflect.TypeFor[F]())
+		return fmt.Errorf("an option of Once has type %T, but must have type %s; nothing was done", option, reflect.TypeFor[F]())
 	}
 	*into = f
 	return nil

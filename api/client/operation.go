@@ -171,9 +171,9 @@ func (c *Client) releaseAbandoned(ctx context.Context, q *queued) {
 
 // callerLeft returns the error for a caller whose context has ended before the response.
 func (op *operation) callerLeft(ctx context.Context) error {
-	title := "the request has no response"
+	title := "stopped waiting for the response to the request"
 	if op.kind == claimKind {
-		title = "the claim has no response"
+		title = "stopped waiting for the response to the claim"
 	}
 	return &Error{Problem: types.Problem{Title: title}, Err: context.Cause(ctx)}
 }

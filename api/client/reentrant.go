@@ -96,7 +96,7 @@ func (c *Client) sameTenant(other *Client) bool {
 type reentrantError struct{ scope string }
 
 func (e reentrantError) Error() string {
-	return fmt.Sprintf("%s: it holds this key of the scope %q; give the inner call a scope of its own", ErrReentrant, e.scope)
+	return fmt.Sprintf("%s: it already holds this key in scope %q; use a different scope for the inner call", ErrReentrant, e.scope)
 }
 
 func (reentrantError) Is(target error) bool { return target == ErrReentrant || target == ErrInProgress }

@@ -76,14 +76,14 @@ func (c *Client) Flush(ctx context.Context) error {
 	case <-empty:
 		return nil
 	case <-ctx.Done():
-		return fmt.Errorf("some reports have not reached the cluster: %w", context.Cause(ctx))
+		return fmt.Errorf("some pending saves or releases have not reached the cluster: %w", context.Cause(ctx))
 	}
 }
 
 // later queues a report to be sent in the background. If the client was created without retries, later drops the report.
 func (c *Client) later(r *report) {
 	if !c.once && !c.reports.add(r) {
-		warnAbout(r.scope, r.key, "syllecta: the queue of unfinished reports is full; results may be lost, and keys may stay locked")
+		warnAbout(r.scope, r.key, "syllecta: the queue of pending saves and releases is full; results may be lost, and keys may stay locked")
 	}
 }
 

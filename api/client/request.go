@@ -110,7 +110,7 @@ func call[Out any](ctx context.Context, c *Client, r request) (*Out, error) {
 	}
 	out := new(Out)
 	if err := unmarshal(resp.body, out); err != nil {
-		return nil, fmt.Errorf("the response of %s is not the expected JSON: %w", resp.Request.URL.Host, err)
+		return nil, fmt.Errorf("the response from %s is not the expected JSON: %w", resp.Request.URL.Host, err)
 	}
 	return out, nil
 }
@@ -119,7 +119,7 @@ func call[Out any](ctx context.Context, c *Client, r request) (*Out, error) {
 // resource. For example, the path of a source's secret with the id ".." would lead to the source itself.
 func (r *request) encode() error {
 	if path.Clean(r.path) != r.path {
-		return fmt.Errorf("an id in %s is empty or consists of dots: %w", r.path, fs.ErrInvalid)
+		return fmt.Errorf("an ID in %s is empty or consists only of dots: %w", r.path, fs.ErrInvalid)
 	}
 	if r.in == nil {
 		return nil
@@ -425,7 +425,7 @@ func (c *Client) attempt(ctx context.Context, r *request, at *int) (*response, e
 			return nil, err
 		}
 		if r.avoid != nil && sameServer(to.url, r.avoid) {
-			return nil, fmt.Errorf("the redirect leads to %s, which is silent", to.url.Host)
+			return nil, fmt.Errorf("redirected to %s, which is not responding", to.url.Host)
 		}
 	}
 	return nil, &Error{Problem: types.Problem{
@@ -517,7 +517,7 @@ func (c *Client) send(ctx context.Context, r *request, to target) (*response, er
 	case err != nil:
 		return nil, noResponse(ctx, to.url.Host, true, err)
 	case int64(len(body)) > limit:
-		return nil, fmt.Errorf("the response of %s is larger than %d bytes", to.url.Host, limit)
+		return nil, fmt.Errorf("the response from %s is larger than %d bytes", to.url.Host, limit)
 	case failed && resp.StatusCode != http.StatusTemporaryRedirect:
 		return nil, errorOf(resp, body)
 	}
@@ -626,7 +626,7 @@ func (u *upload) Close() error {
 func noResponse(ctx context.Context, host string, sent bool, err error) *Error {
 	title := "cannot reach " + host
 	if sent {
-		title = "lost the response of " + host
+		title = "lost the response from " + host
 	}
 	var inner *url.Error
 	if errors.As(err, &inner) {

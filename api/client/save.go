@@ -68,7 +68,7 @@ func (l *Lock) saveValue(ctx context.Context, body []byte, encodeErr error) (kep
 		err := l.put(ctx, l.client, types.Result{Body: body})
 		if !refusesBody(err) {
 			if isInconclusive(err) {
-				note := notKept(errors.New("the cluster has refused it"))
+				note := notKept(errors.New("the cluster rejected it"))
 				l.saveLater(ctx, []types.Result{{Body: body}, note, bare})
 			}
 			return err == nil, unsaved(err)
@@ -142,7 +142,7 @@ func (l *Lock) saveLater(ctx context.Context, results []types.Result) {
 		var err error
 		results, err = l.putFirst(ctx, l.client.withoutRetries(), results)
 		if err != nil && !isInconclusive(err) {
-			l.warn("syllecta: the work is done, but the cluster has refused its result", "error", err)
+			l.warn("syllecta: the work is done, but the cluster rejected its result", "error", err)
 		}
 		return progressOf(err)
 	}
@@ -185,7 +185,7 @@ func unsaved(err error) error {
 	if err == nil || errors.Is(err, ErrLockLost) {
 		return err
 	}
-	return fmt.Errorf("%w: the work is done, but its result may not be saved: %w", ErrOutcomeUnknown, err)
+	return fmt.Errorf("%w: the work is done, but its result may not have been saved: %w", ErrOutcomeUnknown, err)
 }
 
 // cut shortens text to at most n bytes, and removes invalid UTF-8.

@@ -49,7 +49,7 @@ type probe struct {
 }
 
 // errMoved says that a claim waits at a silent node, and that another server has responded. The claim must be sent to that server.
-var errMoved = errors.New("the claim has to wait at another server")
+var errMoved = errors.New("the claim must wait on another server")
 
 // hedge is the state that one attempt shares with the goroutine that asks the other servers. That goroutine writes the atomic
 // fields. The other fields never change.

@@ -48,7 +48,7 @@ func decodeValue[T any](body []byte, decode func([]byte) (T, error)) (value T, e
 		value, err = unmarshalValue[T](body)
 	}
 	if err != nil {
-		return value, fmt.Errorf("the work is done, but its saved result is no %T: %w", value, err)
+		return value, fmt.Errorf("the work is done, but its saved result cannot be decoded as %T: %w", value, err)
 	}
 	return value, nil
 }

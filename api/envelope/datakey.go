@@ -72,7 +72,7 @@ func (k *KEKs) Unwrap(binding string, wrapped []byte) (*DataKey, error) {
 	}
 	secret, err := under.aead.Open(nil, nil, sealed, associated(wrapLabel, wrappedVersion, id, binding))
 	if err != nil || len(secret) != dataKeyBytes {
-		return nil, fmt.Errorf("%w: the data key was changed, belongs to another tenant, or %s is another key now",
+		return nil, fmt.Errorf("%w: the data key was modified or belongs to another tenant, or the id %s now refers to a different key",
 			ErrDamaged, id)
 	}
 	return &DataKey{secret: [dataKeyBytes]byte(secret), binding: binding}, nil
@@ -113,7 +113,7 @@ func splitWrapped(wrapped []byte) (id string, sealed []byte, err error) {
 	rest := wrapped[2:]
 	n := int(wrapped[1])
 	if len(rest) != n+dataKeyBytes+gcmOverhead || !kekIDPattern.Match(rest[:n]) {
-		return "", nil, fmt.Errorf("%w: the data key is truncated, or names no key-encryption key", ErrDamaged)
+		return "", nil, fmt.Errorf("%w: the data key is truncated, or has no key-encryption key id", ErrDamaged)
 	}
 	return string(rest[:n]), rest[n:], nil
 }
@@ -141,7 +141,8 @@ func (d *DataKey) Open(purpose string, sealed []byte) ([]byte, error) {
 	text := sealed[1+saltBytes:]
 	plain, err := gcm(d.messageKey(salt, about)).Open(nil, nil, text, about)
 	if err != nil {
-		return nil, fmt.Errorf("%w: it was changed, or encrypted for another purpose than %s or by another key", ErrDamaged, purpose)
+		return nil, fmt.Errorf("%w: it was modified, or was encrypted with a different key or for a purpose other than %s",
+			ErrDamaged, purpose)
 	}
 	return plain, nil
 }

@@ -152,7 +152,7 @@ func TestRotation(t *testing.T) {
 		t.Error(err)
 	}
 	_, err = after.Unwrap("ten_1", wrappedBefore)
-	if !errors.Is(err, ErrNoKEK) || errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "lacks old") {
+	if !errors.Is(err, ErrNoKEK) || errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "old is missing") {
 		t.Errorf("without the old key: got %v", err)
 	}
 	again, changed, err := both.Rewrap("ten_1", wrappedBefore)
@@ -173,7 +173,7 @@ func TestRotation(t *testing.T) {
 	}
 	// A key under an id that was given twice is not the one that is needed.
 	_, err = testKEKs(t, testLine("old", 9)).Unwrap("ten_1", wrappedBefore)
-	if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "old is another key now") {
+	if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "the id old now refers to a different key") {
 		t.Errorf("another key of the same id: got %v", err)
 	}
 	var none *KEKs

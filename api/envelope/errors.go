@@ -18,9 +18,9 @@ type MissingKEKError struct {
 
 func (e *MissingKEKError) Error() string {
 	if e.HasOthers {
-		return ErrNoKEK.Error() + ": this node's file lacks " + e.ID
+		return ErrNoKEK.Error() + ": " + e.ID + " is missing from this node's key file"
 	}
-	return ErrNoKEK.Error() + ": this node was given none, and needs " + e.ID
+	return ErrNoKEK.Error() + ": this node has none configured, and needs " + e.ID
 }
 
 // Unwrap returns ErrNoKEK.

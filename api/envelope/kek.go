@@ -72,7 +72,7 @@ func ParseKEKs(content []byte) (*KEKs, error) {
 		}
 	}
 	if len(lines.keks.keys) == 0 {
-		return nil, fmt.Errorf("it holds no key-encryption key: want 1 to %d lines of the form id:key", MaxKEKs)
+		return nil, fmt.Errorf("no key-encryption key found; expected 1 to %d lines of the form id:key", MaxKEKs)
 	}
 	return &lines.keks, nil
 }
@@ -91,10 +91,10 @@ func (l *kekLines) add(number int, line string) error {
 	}
 	for i, other := range l.keks.keys {
 		if other.id == id {
-			return fmt.Errorf("the id %s is that of line %d already", id, l.numbers[i])
+			return fmt.Errorf("the id %s is already used on line %d", id, l.numbers[i])
 		}
 		if subtle.ConstantTimeCompare(l.secrets[i], secret) == 1 {
-			return fmt.Errorf("the key of %s is that of %s in line %d already", id, other.id, l.numbers[i])
+			return fmt.Errorf("the key %s has the same value as %s on line %d", id, other.id, l.numbers[i])
 		}
 	}
 	if len(l.secrets) == MaxKEKs {
@@ -110,19 +110,19 @@ func parseKEKLine(line string) (id string, secret []byte, err error) {
 	// The error must not contain an invalid id: it may be a key.
 	id, text, found := strings.Cut(line, ":")
 	if !found {
-		return "", nil, errors.New("want id:key")
+		return "", nil, errors.New("expected the form id:key")
 	}
 	id = strings.TrimSpace(id)
 	if !kekIDPattern.MatchString(id) {
-		return "", nil, fmt.Errorf("the id before the colon must be 1 to %d letters, digits, dots, dashes or underscores, a "+
-			"letter or digit first", MaxKEKIDBytes)
+		return "", nil, fmt.Errorf("the id before the colon must be 1 to %d letters, digits, dots, dashes or underscores, "+
+			"and must start with a letter or digit", MaxKEKIDBytes)
 	}
 	secret, err = base64.StdEncoding.Strict().DecodeString(strings.TrimSpace(text))
 	if err != nil {
-		return "", nil, fmt.Errorf("the key of %s is not in base64; want %d bytes", id, KEKBytes)
+		return "", nil, fmt.Errorf("the key %s is not valid base64; expected %d bytes in base64", id, KEKBytes)
 	}
 	if len(secret) != KEKBytes {
-		return "", nil, fmt.Errorf("the key of %s has %d bytes; want %d in base64", id, len(secret), KEKBytes)
+		return "", nil, fmt.Errorf("the key %s has %d bytes; expected %d bytes in base64", id, len(secret), KEKBytes)
 	}
 	return id, secret, nil
 }
@@ -151,7 +151,7 @@ func (k *KEKs) IDs() []string {
 // current returns the key that wraps data keys.
 func (k *KEKs) current() (kek, error) {
 	if k == nil {
-		return kek{}, fmt.Errorf("%w: this node was given none", ErrNoKEK)
+		return kek{}, fmt.Errorf("%w: this node has none configured", ErrNoKEK)
 	}
 	return k.keys[0], nil
 }

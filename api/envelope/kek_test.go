@@ -61,24 +61,24 @@ func TestParseKEKsRefuses(t *testing.T) {
 	t.Parallel()
 	secret := testSecret(1)
 	for name, c := range map[string]struct{ content, want string }{
-		"nothing":               {"", "holds no key-encryption key"},
-		"comments only":         {"# none yet\n\n", "holds no key-encryption key"},
-		"no colon":              {"# a\n" + secret, "line 2: want id:key"},
+		"nothing":               {"", "no key-encryption key found"},
+		"comments only":         {"# none yet\n\n", "no key-encryption key found"},
+		"no colon":              {"# a\n" + secret, "line 2: expected the form id:key"},
 		"no id":                 {":" + secret, "line 1: the id before the colon must be 1 to 64"},
 		"id too long":           {strings.Repeat("x", MaxKEKIDBytes+1) + ":" + secret, "line 1: the id before the colon must be 1 to 64"},
 		"id with a space":       {"a b:" + secret, "line 1: the id before the colon"},
 		"id with a slash":       {secret[:8] + "/:" + secret, "line 1: the id before the colon"},
 		"a dash first":          {"-a:" + secret, "line 1: the id before the colon"},
-		"no key":                {"a:", "line 1: the key of a has 0 bytes; want 32"},
-		"short key":             {"a:" + base64.StdEncoding.EncodeToString(make([]byte, 31)), "line 1: the key of a has 31 bytes; want 32"},
-		"long key":              {"a:" + base64.StdEncoding.EncodeToString(make([]byte, 33)), "line 1: the key of a has 33 bytes; want 32"},
-		"not base64":            {"a:" + strings.Repeat("!", 44), "line 1: the key of a is not in base64"},
-		"hexadecimal":           {"a:" + strings.Repeat("ab", 32), "line 1: the key of a has 48 bytes"},
-		"base64 without its =":  {"a:" + strings.TrimRight(secret, "="), "line 1: the key of a is not in base64"},
-		"stray bits at the end": {"a:" + secret[:42] + "F=", "line 1: the key of a is not in base64"},
-		"three parts":           {"a:b:" + secret, "line 1: the key of a is not in base64"},
-		"an id twice":           {testLine("a", 1) + "\n#\n" + testLine("b", 2) + "\n" + testLine("a", 3), "line 4: the id a is that of line 1 already"},
-		"a key twice":           {testLine("a", 1) + "\n" + testLine("b", 1), "line 2: the key of b is that of a in line 1 already"},
+		"no key":                {"a:", "line 1: the key a has 0 bytes; expected 32"},
+		"short key":             {"a:" + base64.StdEncoding.EncodeToString(make([]byte, 31)), "line 1: the key a has 31 bytes; expected 32"},
+		"long key":              {"a:" + base64.StdEncoding.EncodeToString(make([]byte, 33)), "line 1: the key a has 33 bytes; expected 32"},
+		"not base64":            {"a:" + strings.Repeat("!", 44), "line 1: the key a is not valid base64"},
+		"hexadecimal":           {"a:" + strings.Repeat("ab", 32), "line 1: the key a has 48 bytes"},
+		"base64 without its =":  {"a:" + strings.TrimRight(secret, "="), "line 1: the key a is not valid base64"},
+		"stray bits at the end": {"a:" + secret[:42] + "F=", "line 1: the key a is not valid base64"},
+		"three parts":           {"a:b:" + secret, "line 1: the key a is not valid base64"},
+		"an id twice":           {testLine("a", 1) + "\n#\n" + testLine("b", 2) + "\n" + testLine("a", 3), "line 4: the id a is already used on line 1"},
+		"a key twice":           {testLine("a", 1) + "\n" + testLine("b", 1), "line 2: the key b has the same value as a on line 1"},
 		"too many":              {manyLines(MaxKEKs + 1), "line 9: there are more than 8"},
 	} {
 		keks, err := ParseKEKs([]byte(c.content))
@@ -117,7 +117,7 @@ func TestLoadKEKs(t *testing.T) {
 	if err := os.WriteFile(path, []byte("\na"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := LoadKEKs(path); err == nil || !strings.Contains(err.Error(), path+": line 2: want id:key") {
+	if _, err := LoadKEKs(path); err == nil || !strings.Contains(err.Error(), path+": line 2: expected the form id:key") {
 		t.Errorf("a bad line: got %v", err)
 	}
 	if _, err := LoadKEKs(t.TempDir()); err == nil || !strings.Contains(err.Error(), "is not a regular file") {

@@ -62,7 +62,7 @@ func Serve(ctx context.Context, l net.Listener, server *api.Server, log *slog.Lo
 			break
 		}
 		if err != nil {
-			log.Warn("the lock listener cannot accept a connection", "error", err)
+			log.Warn("cannot accept a connection on the Redis-compatible endpoint", "error", err)
 			time.Sleep(acceptPause)
 			continue
 		}
@@ -87,7 +87,7 @@ func Serve(ctx context.Context, l net.Listener, server *api.Server, log *slog.Lo
 // logPanic recovers from a panic and logs it, so that one connection cannot crash the node.
 func logPanic(log *slog.Logger) {
 	if v := recover(); v != nil {
-		log.Error("a command of the lock listener panicked", "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
+		log.Error("a command on the Redis-compatible endpoint panicked", "panic", fmt.Sprint(v), "stack", string(debug.Stack()))
 	}
 }
 

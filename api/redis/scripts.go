@@ -238,7 +238,7 @@ func (s *scripts) byText(text []byte, library string) operation {
 		s.spellings[exact] = run
 	case !s.logged[exact] && len(s.logged) < maxLoggedScripts:
 		s.logged[exact] = true
-		s.log.Warn("the lock listener refused an unknown script", "sha1", exact, "plainSha1", plain, "library", library)
+		s.log.Warn("rejected unknown script on the Redis-compatible endpoint", "sha1", exact, "plainSha1", plain, "library", library)
 	}
 	return run
 }

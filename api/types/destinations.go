@@ -86,10 +86,10 @@ type DestinationChange struct {
 
 // DestinationSettings are the fields of a destination that can be changed.
 type DestinationSettings struct {
-	_ struct{} `refuse:"raw is a setting of the source, for all its destinations"`
-	_ struct{} `refuse:"orderBy is a setting of the source, for all its destinations"`
-	_ struct{} `refuse:"dedupe is a setting of the source, for all its destinations"`
-	_ struct{} `refuse:"dedupeWindowSeconds is a setting of the source, for all its destinations"`
+	_ struct{} `refuse:"raw is a setting of the source, and applies to all its destinations"`
+	_ struct{} `refuse:"orderBy is a setting of the source, and applies to all its destinations"`
+	_ struct{} `refuse:"dedupe is a setting of the source, and applies to all its destinations"`
+	_ struct{} `refuse:"dedupeWindowSeconds is a setting of the source, and applies to all its destinations"`
 
 	// CallbackURL is the URL to deliver events to. Specify `listener` to have `syllecta listen` fetch the events instead.
 	CallbackURL *string `json:"callbackUrl,omitzero" format:"callback"`

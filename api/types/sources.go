@@ -221,7 +221,7 @@ type NewSource struct {
 type SourceChange struct {
 	_ struct{} `refuse:"provider cannot be changed"`
 	_ struct{} `refuse:"name cannot be changed"`
-	_ struct{} `refuse:"secrets cannot be changed here: add and remove them one by one, below the source's path"`
+	_ struct{} `refuse:"secrets cannot be changed here; add and remove them individually at the source's /secrets endpoint"`
 
 	SourceSettings
 }

@@ -53,7 +53,7 @@ type TenantList struct {
 
 // NewTenant creates a tenant. A new tenant is always active.
 type NewTenant struct {
-	_ struct{} `refuse:"status is not chosen for a new tenant, which is active"`
+	_ struct{} `refuse:"status cannot be set, because a new tenant is always active"`
 
 	// Slug is the tenant's short name, used in request paths. It cannot be changed.
 	Slug string `json:"slug" required:"true" format:"slug"`

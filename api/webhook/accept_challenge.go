@@ -43,7 +43,7 @@ func (c *Challenge) check(s Source) error {
 	case len(locations) != 1:
 		return errors.New("challenge needs exactly one of query, pointer and header")
 	case !isPointer(c.Pointer):
-		return errors.New("challenge.pointer does not begin with a slash")
+		return errors.New("challenge.pointer must be a JSON Pointer such as /challenge")
 	case s.Token != nil && s.Token.Query != "" && s.Token.Query == c.Query:
 		return errors.New("challenge.query must differ from token.query")
 	case c.Header != "":
@@ -57,15 +57,15 @@ func checkChallengeHeader(header string, s Source) error {
 	isHeader := func(other string) bool { return strings.EqualFold(other, header) }
 	switch {
 	case !headerName.MatchString(header):
-		return fmt.Errorf("challenge.header %q is not the name of a header", header)
+		return fmt.Errorf("challenge.header %q is not a valid header name", header)
 	case slices.ContainsFunc(s.headersInOptions(), isHeader):
 		return fmt.Errorf("challenge.header cannot be %s, because token or hmac uses that header", header)
 	case credentialHeader.MatchString(name) && !handshakeHeader.MatchString(name):
-		return fmt.Errorf("challenge.header cannot be %s, because it may contain a credential, and a challenge is echoed to anybody", header)
+		return fmt.Errorf("challenge.header cannot be %s, because it may contain a credential, and a challenge is echoed to any caller", header)
 	case droppedHeaders[http.CanonicalHeaderKey(header)], name == "content-type", name == "user-agent":
-		return fmt.Errorf("challenge.header cannot be %s, which the nodes use themselves", header)
+		return fmt.Errorf("challenge.header cannot be %s, which Syllecta reserves", header)
 	case forwardingHeader.MatchString(name):
-		return fmt.Errorf("challenge.header cannot be %s, because proxies add that header, and a challenge is echoed to anybody", header)
+		return fmt.Errorf("challenge.header cannot be %s, because proxies add that header, and a challenge is echoed to any caller", header)
 	}
 	return nil
 }

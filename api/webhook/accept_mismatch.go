@@ -43,7 +43,7 @@ const (
 
 // mismatchAdvice has the option to check, and the explanation, for each Mismatch.
 var mismatchAdvice = map[Mismatch]struct{ option, text string }{
-	FormFits: {"", "the signature fits no secret, although it has the expected form; check the secret, hmac.key and hmac.signed"},
+	FormFits: {"", "the signature matches no secret, although it has the expected form; check the secret, hmac.key and hmac.signed"},
 
 	hmacMissing:   {"hmac", "the header X-Syllecta-Signature is missing; if the sender uses another header, set the option hmac or token"},
 	headerMissing: {"hmac.header", "the signature header is missing; check its name in hmac.header, and that the sender has the secret"},
@@ -53,7 +53,7 @@ var mismatchAdvice = map[Mismatch]struct{ option, text string }{
 
 	prefixMissing: {"hmac.prefix",
 		"other text precedes the signature; set hmac.prefix to that text, or hmac.label if the header can be a list; " +
-			"if the text changes and is no list, use a token in the URL"},
+			"if the text varies and is not a list, use a token in the URL"},
 	prefixWrong:      {"hmac.prefix", "the text before the signature differs from the configured prefix; check hmac.prefix"},
 	prefixUnexpected: {"hmac.prefix", "the signature has no prefix; remove hmac.prefix"},
 

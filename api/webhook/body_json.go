@@ -19,7 +19,7 @@ type object map[string]jsontext.Value
 var (
 	errNotObject  = errors.New("not an object")
 	errNotArray   = errors.New("not an array")
-	errDuplicate  = errors.New("a field is given twice")
+	errDuplicate  = errors.New("duplicate field")
 	errNotUTF8    = errors.New("not UTF-8")
 	errTrailing   = errors.New("trailing data after the JSON value")
 	errTooManyIDs = fmt.Errorf("more than %d events", MaxEvents)

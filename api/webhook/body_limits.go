@@ -55,7 +55,7 @@ func CheckSize(body []byte) error {
 		}
 	}
 	if size > MaxDecodedBytes {
-		return fmt.Errorf("%w: it has %d bytes as a JSON string, and the limit is %d", ErrTooLarge, size, MaxDecodedBytes)
+		return fmt.Errorf("%w: it is %d bytes as a JSON string, and the limit is %d", ErrTooLarge, size, MaxDecodedBytes)
 	}
 	return nil
 }

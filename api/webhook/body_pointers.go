@@ -15,7 +15,7 @@ func CheckPointer(pointer string) error {
 	case pointer == "" || !isPointer(pointer):
 		return errors.New("is not a JSON Pointer such as /data/status")
 	case strings.Count(pointer, "~") != strings.Count(pointer, "~0")+strings.Count(pointer, "~1"):
-		return errors.New("has a ~ that is neither ~0 for a tilde nor ~1 for a slash")
+		return errors.New("contains an unescaped ~; write ~0 for a tilde and ~1 for a slash")
 	}
 	return nil
 }

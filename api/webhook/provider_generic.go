@@ -8,6 +8,8 @@ import (
 	"errors"
 	"fmt"
 	"hash"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/syllecta/syllecta/api/types"
@@ -38,19 +40,28 @@ func (h *HMAC) scheme() (*scheme, error) {
 	if c.signed == "" {
 		c.signed = "{body}"
 	}
-	format, known := hmacTimestamps[h.TimestampFormat]
+	format, knownFormat := hmacTimestamps[h.TimestampFormat]
 	c.atFormat = format
 	switch {
 	case h.Header == "":
-		return nil, errors.New("the header of the signature is missing")
-	case c.hash == nil || c.encoding == nil || c.key == nil || !known:
-		return nil, errors.New("an algorithm, encoding or format is not known")
-	case !isPointer(h.IDPointer) || !isPointer(h.TypePointer):
-		return nil, errors.New("a JSON Pointer does not begin with a slash")
+		return nil, errors.New("header is missing; set it to the header that contains the signature")
+	case c.hash == nil:
+		return nil, unknownChoice("hash", h.Hash, hmacHashes)
+	case c.encoding == nil:
+		return nil, unknownChoice("encoding", h.Encoding, hmacEncodings)
+	case c.key == nil:
+		// The value is not quoted, because a user may mistake this field for the place of the secret.
+		return nil, fmt.Errorf("key must name the secret's encoding; use one of %s", choicesOf(hmacKeys))
+	case !knownFormat:
+		return nil, unknownChoice("timestampFormat", h.TimestampFormat, hmacTimestamps)
+	case !isPointer(h.IDPointer):
+		return nil, fmt.Errorf("idPointer %.64q is not a JSON Pointer such as /id", h.IDPointer)
+	case !isPointer(h.TypePointer):
+		return nil, fmt.Errorf("typePointer %.64q is not a JSON Pointer such as /type", h.TypePointer)
 	case h.Label == "" && (h.TimestampLabel != "" || h.Separator != ""):
-		return nil, errors.New("the label of the signature is missing")
+		return nil, errors.New("label is missing; timestampLabel and separator require it")
 	case h.Label != "" && h.Prefix != "":
-		return nil, errors.New("a list of signatures has labels and no prefix")
+		return nil, errors.New("label cannot be combined with prefix")
 	}
 	if h.Label != "" {
 		c.list = &list{separator: h.Separator, assign: "=", signature: h.Label, timestamp: h.TimestampLabel}
@@ -61,6 +72,18 @@ func (h *HMAC) scheme() (*scheme, error) {
 	return c, h.addSigned(c)
 }
 
+// unknownChoice returns the error for a field whose value is not a key of choices.
+func unknownChoice[T any](field, value string, choices map[string]T) error {
+	return fmt.Errorf("unknown %s %.64q; use one of %s", field, value, choicesOf(choices))
+}
+
+// choicesOf lists the keys of choices, except "", which selects the default.
+func choicesOf[T any](choices map[string]T) string {
+	names := slices.Sorted(maps.Keys(choices))
+	names = slices.DeleteFunc(names, func(name string) bool { return name == "" })
+	return strings.Join(names, ", ")
+}
+
 // addSigned checks the template of the signed text, c.signed. It then sets in c the headers that provide the values for the
 // placeholders {timestamp} and {id}.
 func (h *HMAC) addSigned(c *scheme) error {
@@ -69,13 +92,13 @@ func (h *HMAC) addSigned(c *scheme) error {
 	case err != nil:
 		return err
 	case !names["body"]:
-		return fmt.Errorf("the template %q leaves the body unsigned", c.signed)
+		return fmt.Errorf("the template %.64q leaves the body unsigned; add {body} to signed", c.signed)
 	case names["timestamp"] && (h.TimestampHeader == "") == (h.TimestampLabel == ""):
-		return errors.New("{timestamp} is nowhere, or in two places")
+		return errors.New("signed contains {timestamp}, so set exactly one of timestampHeader and timestampLabel")
 	case !names["timestamp"] && h.TimestampLabel != "":
-		return fmt.Errorf("the template %q leaves the timestamp of the list unsigned", c.signed)
+		return fmt.Errorf("the template %.64q leaves the timestamp unsigned; add {timestamp} to signed, or remove timestampLabel", c.signed)
 	case names["id"] && h.IDHeader == "":
-		return errors.New("the header of {id} is missing")
+		return errors.New("signed contains {id}, so idHeader is required")
 	}
 	if names["timestamp"] { // otherwise TimestampHeader is ignored
 		c.atHeader = h.TimestampHeader
@@ -110,7 +133,7 @@ func configuredGeneric(s Source) error {
 	}
 	if s.Token != nil {
 		if s.HMAC != nil {
-			return errors.New("token and hmac exclude each other")
+			return errors.New("token cannot be combined with hmac")
 		}
 		return s.Token.check()
 	}

@@ -13,7 +13,7 @@ func readGitHub(_ Source, r Request, _ int) (Receipt, error) {
 		}
 		body = []byte(f.get("payload"))
 		if len(body) == 0 {
-			return Receipt{}, fmt.Errorf("%w: it is a form without the field payload; JSON needs Content-Type: application/json", ErrUnreadable)
+			return Receipt{}, fmt.Errorf("%w: it is a form without a payload field; send JSON with Content-Type: application/json", ErrUnreadable)
 		}
 	}
 	payload, err := parseValue(body)

@@ -88,7 +88,7 @@ func readHubSpot(_ Source, r Request, _ int) (Receipt, error) {
 		} else if !r.has(hubspotV3.header) {
 			// Signatures of versions 1 and 2 are plain hashes, which allow a forged body (see verifyHubSpot). So with these
 			// versions, every item must have the expected form.
-			return Receipt{}, fmt.Errorf("%w: an item has no eventId, which needs a signature of version 3", ErrUnreadable)
+			return Receipt{}, fmt.Errorf("%w: an item without an eventId requires a version 3 signature", ErrUnreadable)
 		}
 		if err := all.add(r, e); err != nil {
 			return Receipt{}, err

@@ -21,7 +21,7 @@ func metaKey(secret string) ([]byte, error) {
 	app, token, _ := strings.Cut(secret, "|")
 	isBare := func(text string) bool { return text != "" && strings.TrimSpace(text) == text }
 	if !isBare(app) || !isBare(token) || app == token {
-		return nil, errors.New("is not the app secret, then |, then a verify token that differs from it")
+		return nil, errors.New("must have the form APP_SECRET|VERIFY_TOKEN, with two different values")
 	}
 	return []byte(app), nil
 }

@@ -28,7 +28,7 @@ const maxCertificates = 8
 func configuredPayPal(s Source) error {
 	switch {
 	case s.WebhookID == "":
-		return errors.New("webhookId is missing: the id that PayPal's dashboard shows for the webhook")
+		return errors.New("webhookId is missing; set it to the ID that PayPal's dashboard shows for the webhook")
 	case s.Certificates == nil:
 		return errors.New("PayPal's certificates cannot be fetched here")
 	default:

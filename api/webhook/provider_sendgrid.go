@@ -14,7 +14,7 @@ const (
 	sendgridTimestamp = "X-Twilio-Email-Event-Webhook-Timestamp"
 )
 
-var errNotP256Key = errors.New("is not the base64 of a public key on P-256")
+var errNotP256Key = errors.New("is not a base64-encoded P-256 public key")
 
 // sendgridKey decodes the verification key, as SendGrid's mail settings show it.
 func sendgridKey(secret string) (*ecdsa.PublicKey, error) {

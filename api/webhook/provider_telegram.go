@@ -17,7 +17,7 @@ var (
 // colon.
 func checkTelegramSecret(_ Source, secret string) error {
 	if !telegramSecret.MatchString(secret) {
-		return errors.New("is not a secret_token of 1 to 256 letters, digits, _ and -; the bot's token is something else")
+		return errors.New("must be the webhook's secret_token (1 to 256 letters, digits, _ and -), not the bot's token")
 	}
 	return nil
 }

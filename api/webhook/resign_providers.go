@@ -140,7 +140,7 @@ func resignTwilio(r *Request, secret, _ string) error {
 	}
 	fields, ok := twilioSignedFields(*r)
 	if !ok {
-		return errors.New("cannot sign a body that is neither a form nor the one whose hash is in the URL")
+		return errors.New("cannot sign the body: it is not a form, and does not match the hash in the URL")
 	}
 	r.setHeader(twilioSignature, base64Text.encode(twilioSum(secret, r.URL, fields)))
 	return nil

@@ -15,10 +15,10 @@ func HeaderNamedBy(field string) (name string, ok bool) { return strings.CutPref
 // CheckHeaderName returns an error unless an event can have a header of that name.
 func CheckHeaderName(name string) error {
 	if !httpguts.ValidHeaderFieldName(name) {
-		return errors.New("names no header such as X-Shopify-Shop-Domain")
+		return errors.New("must contain a valid header name, such as X-Shopify-Shop-Domain")
 	}
 	if kept := KeptHeaders(http.Header{http.CanonicalHeaderKey(name): {"any"}}); len(kept) == 0 {
-		return errors.New("names a header that is never stored")
+		return errors.New("refers to a header that is never stored")
 	}
 	return nil
 }

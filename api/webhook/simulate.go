@@ -45,7 +45,7 @@ const (
 )
 
 // ErrNotSimulated means that a provider cannot be simulated.
-var ErrNotSimulated = errors.New("webhook: disputes are simulated for stripe, braintree and adyen")
+var ErrNotSimulated = errors.New("webhook: disputes can be simulated only for stripe, braintree and adyen")
 
 // disputeStage is the stage of a dispute that one webhook reports.
 type disputeStage uint8

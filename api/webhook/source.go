@@ -109,7 +109,7 @@ func (s Source) Validate() error {
 func (s Source) ValidateSettings() error {
 	p, known := lookup[s.Provider]
 	if !known {
-		return fmt.Errorf("%w: the provider %q is not known", ErrNotConfigured, s.Provider)
+		return fmt.Errorf("%w: unknown provider %.64q", ErrNotConfigured, s.Provider)
 	}
 	if s.Tolerance < 0 {
 		return fmt.Errorf("%w: the tolerance is negative", ErrNotConfigured)
@@ -126,7 +126,7 @@ func (s Source) ValidateSettings() error {
 		option = "emptyResponse"
 	}
 	if option != "" && p.Name != "generic" {
-		return fmt.Errorf("%w: %s is for the provider generic, not for %s", ErrNotConfigured, option, p.Name)
+		return fmt.Errorf("%w: %s is supported only by the provider generic, not by %s", ErrNotConfigured, option, p.Name)
 	}
 	if p.configured != nil {
 		if err := p.configured(s); err != nil {
@@ -167,7 +167,7 @@ func (s Source) validateSecrets(p *provider) error {
 		return nil
 	}
 	if n := len(s.Secrets); n == 0 || n > MaxSecrets {
-		return fmt.Errorf("%w: %d secrets, want 1 to %d", ErrNotConfigured, n, MaxSecrets)
+		return fmt.Errorf("%w: it has %d secrets, and needs 1 to %d", ErrNotConfigured, n, MaxSecrets)
 	}
 	for i, secret := range s.Secrets {
 		if secret == "" {

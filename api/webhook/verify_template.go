@@ -62,7 +62,8 @@ func checkTemplate(template string) (map[string]bool, error) {
 			closed = false
 		}
 		if !closed {
-			return nil, fmt.Errorf("the template %q has an unknown or open {name}", template)
+			return nil, fmt.Errorf("the template %.64q has an unknown or unclosed placeholder; "+
+				"use {body}, {timestamp}, {id}, {method} or {url}", template)
 		}
 		names[name] = true
 		rest = after

@@ -49,21 +49,21 @@ func (t *Token) check() error {
 	case t.Prefix != "" && (t.Header == "" || strings.ContainsFunc(t.Prefix, unicode.IsControl)):
 		return errors.New("token.prefix needs token.header, and must be one line")
 	case t.Header != "" && !headerName.MatchString(t.Header):
-		return errors.New("token.header is not the name of a header")
+		return errors.New("token.header is not a valid header name")
 	case droppedHeaders[header] && header != "Authorization" && header != gitlabTokenHeader,
 		header == "Content-Type", header == "User-Agent", strings.HasPrefix(header, "Syllecta-"):
-		return fmt.Errorf("token.header cannot be %s, which the nodes use themselves", header)
+		return fmt.Errorf("token.header cannot be %s, which Syllecta reserves", header)
 	case !isPointer(t.IDPointer):
-		return errors.New("token.idPointer does not begin with a slash")
+		return fmt.Errorf("token.idPointer %.64q is not a JSON Pointer such as /id", t.IDPointer)
 	case !isPointer(t.TypePointer):
-		return errors.New("token.typePointer does not begin with a slash")
+		return fmt.Errorf("token.typePointer %.64q is not a JSON Pointer such as /type", t.TypePointer)
 	}
 	for _, f := range []struct{ field, header string }{{"idHeader", t.IDHeader}, {"typeHeader", t.TypeHeader}} {
 		if f.header == "" {
 			continue
 		}
 		if !headerName.MatchString(f.header) || strings.EqualFold(f.header, t.header()) {
-			return fmt.Errorf("token.%s must be the name of a header, and not of the one with the secret", f.field)
+			return fmt.Errorf("token.%s must be a valid header name, and must differ from the header that carries the secret", f.field)
 		}
 	}
 	return checkParameter("token.query", t.Query)
@@ -73,9 +73,9 @@ func (t *Token) check() error {
 func checkParameter(field, name string) error {
 	switch {
 	case name == "source" || name == "ticket":
-		return fmt.Errorf("%s cannot be %s, which the nodes use themselves", field, name)
+		return fmt.Errorf("%s cannot be %s, which Syllecta reserves", field, name)
 	case name != "" && !parameterName.MatchString(name):
-		return fmt.Errorf("%s is not the name of a parameter", field)
+		return fmt.Errorf("%s is not a valid query parameter name", field)
 	}
 	return nil
 }
@@ -92,9 +92,9 @@ func (t *Token) header() string {
 func (t *Token) checkSecret(_ Source, secret string) error {
 	switch {
 	case t.Basic && (!strings.Contains(secret, ":") || secret == ":"):
-		return errors.New("is not user:password")
+		return errors.New("must have the form user:password")
 	case t.Header != "" && (strings.ContainsFunc(secret, unicode.IsControl) || strings.Trim(secret, " ") != secret):
-		return errors.New("cannot be sent in a header: it has control characters, or spaces at an end")
+		return errors.New("cannot be sent in a header: it contains control characters, or leading or trailing spaces")
 	}
 	return nil
 }

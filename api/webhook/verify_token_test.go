@@ -111,18 +111,18 @@ func TestWrongSettingsOfSendersAreNamed(t *testing.T) {
 		{"generic", `{"token":{"header":"A","idHeader":"a"}}`, "s", "token.idHeader"},
 		{"generic", `{"token":{"basic":true,"typeHeader":"Authorization"}}`, "a:b", "token.typeHeader"},
 		{"generic", `{"token":{"header":"A","idPointer":"id"}}`, "s", "token.idPointer"},
-		{"generic", `{"token":{"header":"A"},"hmac":{"header":"B"}}`, "s", "token and hmac"},
+		{"generic", `{"token":{"header":"A"},"hmac":{"header":"B"}}`, "s", "token cannot be combined with hmac"},
 		{"generic", `{"token":{"header":"A"}}`, "s\n", "cannot be sent in a header"},
 		{"generic", `{"challenge":{}}`, "s", "challenge needs exactly one"},
 		{"generic", `{"challenge":{"pointer":"c"}}`, "s", "challenge.pointer"},
 		{"generic", `{"challenge":{"query":"source"}}`, "s", "challenge.query"},
 		{"generic", `{"challenge":{"query":"k"},"token":{"query":"k"}}`, "s", "challenge.query"},
-		{"stripe", `{"token":{"basic":true}}`, "a:b", "token is for the provider generic"},
-		{"telegram", `{"challenge":{"query":"c"}}`, "s", "challenge is for the provider generic"},
+		{"stripe", `{"token":{"basic":true}}`, "a:b", "token is supported only by the provider generic"},
+		{"telegram", `{"challenge":{"query":"c"}}`, "s", "challenge is supported only by the provider generic"},
 		{"postmark", ``, "password", "user:password"},
 		{"telegram", ``, "123456:ABC-DEF", "the bot's token"},
-		{"meta", ``, "appsecret", "verify token"},
-		{"meta", ``, "same|same", "verify token"},
+		{"meta", ``, "appsecret", "APP_SECRET|VERIFY_TOKEN"},
+		{"meta", ``, "same|same", "APP_SECRET|VERIFY_TOKEN"},
 	} {
 		s, err := NewSource(c.provider, []byte(c.options), []string{c.secret})
 		if err == nil {

@@ -41,13 +41,13 @@ type boltCheck struct {
 func (c *boltCheck) key(bucket, key []byte) error {
 	switch name := string(bucket); {
 	case name != boltLogs && name != boltStable:
-		return fmt.Errorf("the data is damaged: it has a part %q", name)
+		return fmt.Errorf("the data is damaged: unexpected bucket %q", name)
 	case key == nil:
 		c.buckets = append(c.buckets, name)
 	case name == boltStable && !slices.Contains(stableNumbers, string(key)) && !slices.Contains(stableValues, string(key)):
-		return fmt.Errorf("the data is damaged: raft's state has a part %q", key)
+		return fmt.Errorf("the data is damaged: unexpected key %q in the Raft state", key)
 	case name == boltLogs && (len(key) != 8 || bytes.Compare(c.last, key) >= 0):
-		return errors.New("the data is damaged: the entries are not in their order")
+		return errors.New("the data is damaged: the entries are out of order")
 	case name == boltLogs:
 		c.last = append(c.last[:0], key...)
 	}
@@ -57,7 +57,7 @@ func (c *boltCheck) key(bucket, key []byte) error {
 // complete rejects a file that lacks one of its two buckets. Both are created together with the file.
 func (c *boltCheck) complete() error {
 	if len(c.buckets) == 1 {
-		return fmt.Errorf("the data is damaged: it has nothing but %s", c.buckets[0])
+		return fmt.Errorf("the data is damaged: it contains only the bucket %s", c.buckets[0])
 	}
 	return nil
 }
@@ -220,7 +220,7 @@ func walkBolt(path string, see func(bucket, key []byte) error) error {
 			}
 			return b.ForEach(func(key, value []byte) error {
 				if value == nil || len(key) > bbolt.MaxKeySize {
-					return errors.New("the data is damaged: a key is too long, or a bucket stands where a value should")
+					return errors.New("the data is damaged: a key is too long, or there is a bucket in place of a value")
 				}
 				_ = crc32.ChecksumIEEE(value) // only to read every byte of the value
 				return see(name, key)

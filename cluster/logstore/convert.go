@@ -39,7 +39,7 @@ type conversion struct {
 // verified.
 func Convert(dir string, o Options, progress func(bytes int64)) (Conversion, error) {
 	if paths[o.Kind] == "" {
-		return Conversion{}, fmt.Errorf("a log cannot be converted to %q: want %s or %s", o.Kind, Bolt, WAL)
+		return Conversion{}, fmt.Errorf("cannot convert a log to %q; use %s or %s", o.Kind, Bolt, WAL)
 	}
 	unlock, err := lockDir(dir, unix.LOCK_EX)
 	if err != nil {
@@ -51,7 +51,7 @@ func Convert(dir string, o Options, progress func(bytes int64)) (Conversion, err
 		return Conversion{}, err
 	}
 	if has == "" {
-		return Conversion{}, fmt.Errorf("%s is not the data directory of a node that has run", dir)
+		return Conversion{}, fmt.Errorf("%s is not an initialized data directory; check --data-dir", dir)
 	}
 	c := &conversion{Conversion: Conversion{From: has, To: o.Kind}, dir: dir, o: o, progress: progress}
 	for _, step := range c.steps() {

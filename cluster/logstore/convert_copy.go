@@ -82,7 +82,7 @@ func (c *conversion) verify() error {
 		return err
 	}
 	if first != c.FirstIndex || last != c.LastIndex {
-		return fmt.Errorf("the new log goes from %d to %d, the old one from %d to %d", first, last, c.FirstIndex, c.LastIndex)
+		return fmt.Errorf("the new log has entries %d to %d, but the old log has entries %d to %d", first, last, c.FirstIndex, c.LastIndex)
 	}
 	err = c.each(func(log *raft.Log) error {
 		var got raft.Log

@@ -91,7 +91,7 @@ func removeConverted(dir string) error {
 				err = errors.Join(SyncDir(dir), os.RemoveAll(path), SyncDir(dir))
 			}
 			if err != nil {
-				return fmt.Errorf("remove what a conversion of the log has left: %w", err)
+				return fmt.Errorf("remove the leftover files of a log conversion: %w", err)
 			}
 		}
 	}

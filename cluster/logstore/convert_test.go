@@ -217,9 +217,9 @@ func TestConvertRefused(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ dir, to, words string }{
-		{empty, WAL, "not the data directory of a node that has run"},
-		{both, WAL, "has two logs"},
-		{empty, Auto, "cannot be converted to"},
+		{empty, WAL, "not an initialized data directory"},
+		{both, WAL, "contains two logs"},
+		{empty, Auto, "cannot convert a log to"},
 	} {
 		if _, err := convert(c.dir, c.to, false); err == nil || !strings.Contains(err.Error(), c.words) {
 			t.Errorf("%v does not say %q", err, c.words)

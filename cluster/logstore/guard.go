@@ -159,7 +159,7 @@ func (w *watch) tick() {
 	}
 	w.mu.Unlock()
 	if hung != "" {
-		w.guard.Fatal(fmt.Errorf("the log store did not %s within %s: the disk hangs, and the outcome is unknown",
+		w.guard.Fatal(fmt.Errorf("the log store did not %s within %s: the disk is not responding, and the outcome is unknown",
 			hung, w.guard.Deadline))
 	}
 }
@@ -248,7 +248,7 @@ func (s *Logs) NoteRest() error {
 	if !ok {
 		return nil
 	}
-	return s.write("note how far the log has got", store.NoteRest)
+	return s.write("record the last log index", store.NoteRest)
 }
 
 // DeleteRange implements raft.LogStore.

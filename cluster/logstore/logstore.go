@@ -63,7 +63,7 @@ var paths = map[string]string{Bolt: BoltFile, WAL: WALDir}
 // instead of hanging.
 const lockTimeout = 2 * time.Second
 
-var errInUse = errors.New("another process uses this data directory")
+var errInUse = errors.New("another process is using this data directory")
 
 // Store keeps raft's log and raft's stable state (the term and the vote) on disk.
 type Store interface {
@@ -151,9 +151,8 @@ func KindIn(dir string) (kind string, err error) {
 	case err != nil:
 		return "", err
 	case bolt && wal:
-		return "", fmt.Errorf("%s has two logs, %s and %s: one of them is old or belongs to "+
-			"another node; move that one away, or, if you do not know which, empty the directory "+
-			"and let the node join again under a new id", dir, BoltFile, WALDir)
+		return "", fmt.Errorf("%s contains two logs, %s and %s; one is outdated or belongs to another node, so move it away. "+
+			"If you do not know which, empty the directory and let the node join again under a new id", dir, BoltFile, WALDir)
 	case bolt:
 		return Bolt, nil
 	case wal:
@@ -182,8 +181,8 @@ func choose(dir, want string) (kind string, err error) {
 	case has == "":
 		return want, nil
 	case want != Auto && want != has:
-		return "", fmt.Errorf("%s has its log in the store %s, not %s: configure %s or %s, or run "+
-			"`syllecta log-store convert --data-dir %[1]s --to %[3]s`", dir, has, want, has, Auto)
+		return "", fmt.Errorf("%s uses the log store %s, not %s; configure %s or %s, "+
+			"or run `syllecta log-store convert --data-dir %[1]s --to %[3]s`", dir, has, want, has, Auto)
 	default:
 		return has, nil
 	}

@@ -136,7 +136,7 @@ func TestStoreHangIsFatal(t *testing.T) {
 					if takes < 5*time.Second {
 						f.none(t)
 					} else {
-						f.only(t, "within 5s", "disk hangs")
+						f.only(t, "within 5s", "disk is not responding")
 					}
 					<-done
 				}

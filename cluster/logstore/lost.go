@@ -11,7 +11,7 @@ import (
 
 // ErrLost means that a file which the node needs for its next start was deleted or replaced. The node would not notice that
 // without an explicit check, because writes to an open file still succeed after the file was deleted.
-var ErrLost = errors.New("was deleted or replaced while this node ran")
+var ErrLost = errors.New("was deleted or replaced while this node was running")
 
 // Lost returns an [ErrLost] for a path. cause may be nil.
 func Lost(path string, cause error) error {
@@ -20,8 +20,8 @@ func Lost(path string, cause error) error {
 		detail = " (" + cause.Error() + ")"
 	}
 	return fmt.Errorf("%s %w%s; if the files were only moved, put them back and start the node. "+
-		"Otherwise keep what is left, and replace the node while a majority of the others is healthy. "+
-		"A cluster of one node needs its latest backup", path, ErrLost, detail)
+		"Otherwise keep the remaining files, and replace the node while a majority of the others is healthy. "+
+		"For a single-node cluster, restore the latest backup", path, ErrLost, detail)
 }
 
 // FileChecker is a store that can tell whether the node would find the store's files at its next start.

@@ -45,7 +45,7 @@ func TestHungOperationIsFatalWhileOthersEnd(t *testing.T) {
 			time.Sleep(time.Second)
 			w.operation("read a segment", "")()
 		}
-		f.only(t, "did not flush a segment", "the disk hangs")
+		f.only(t, "did not flush a segment", "the disk is not responding")
 		end()
 		_ = w.end(call, nil)
 	})
@@ -66,7 +66,7 @@ func TestEachFlushOfABoltCommitHasTheDeadline(t *testing.T) {
 		}
 		f.none(t)
 		time.Sleep(deadline / 3)
-		f.only(t, "did not commit", "the disk hangs")
+		f.only(t, "did not commit", "the disk is not responding")
 		end()
 		_ = w.end(call, nil)
 	})

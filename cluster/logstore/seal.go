@@ -47,7 +47,7 @@ func (s *walStore) CheckGone(index uint64) error {
 	for _, e := range entries {
 		isSegment := filepath.Ext(e.Name()) == filepath.Ext(firstAllowed)
 		if isSegment && e.Name() < firstAllowed {
-			return fmt.Errorf("the old segment %s of the log is still there", e.Name())
+			return fmt.Errorf("the old log segment %s still exists", e.Name())
 		}
 	}
 	return nil

@@ -322,7 +322,7 @@ func (s *walStore) GetUint64(key []byte) (uint64, error) {
 		return 0, err
 	}
 	if len(value) != 8 {
-		return 0, fmt.Errorf("%q is no number", key)
+		return 0, fmt.Errorf("%q is not a number", key)
 	}
 	return binary.BigEndian.Uint64(value), nil
 }

@@ -69,7 +69,7 @@ func (c *walCheck) sealed(info *types.SegmentInfo) error {
 	const offsetBytes = 4 // the index has one offset for each entry
 	entries := info.MaxIndex - info.BaseIndex + 1
 	if stat.Size() < int64(info.IndexStart+entries*offsetBytes) {
-		return fmt.Errorf("it is cut off at %d bytes", stat.Size())
+		return fmt.Errorf("it is truncated at %d bytes", stat.Size())
 	}
 	return nil
 }
@@ -82,7 +82,7 @@ func (c *walCheck) sealedWithoutIndex(info *types.SegmentInfo) error {
 		return err
 	}
 	if info.BaseIndex+s.entries <= info.MaxIndex {
-		return fmt.Errorf("the data is damaged behind byte %d, entry %d", s.end, info.BaseIndex+s.entries)
+		return fmt.Errorf("the data is damaged after byte %d, entry %d", s.end, info.BaseIndex+s.entries)
 	}
 	c.files.ends[c.file(info)] = s.end
 	return nil
@@ -101,7 +101,7 @@ func (c *walCheck) tail(info *types.SegmentInfo) error {
 	last := info.BaseIndex + s.entries - 1
 	reached := c.meta.record.Reached
 	if reached.SegmentID == info.ID && last < reached.Index {
-		return fmt.Errorf("the data is damaged behind byte %d: it ends with entry %d, and has had entry %d before",
+		return fmt.Errorf("the data is damaged after byte %d: it ends with entry %d, but previously contained entry %d",
 			s.end, last, reached.Index)
 	}
 
@@ -126,7 +126,7 @@ func (c *walCheck) tail(info *types.SegmentInfo) error {
 func (c *walCheck) scan(info *types.SegmentInfo) (s segmentScan, data []byte, err error) {
 	data, err = os.ReadFile(c.file(info))
 	if err == nil && len(data) < int(info.SizeLimit) {
-		err = fmt.Errorf("it is cut off at %d bytes", len(data))
+		err = fmt.Errorf("it is truncated at %d bytes", len(data))
 	}
 	if err != nil {
 		return s, nil, err
@@ -286,7 +286,7 @@ func (s *segmentScan) refuseDamage(data []byte) error {
 	if s.written <= s.end {
 		return nil
 	}
-	damaged := fmt.Errorf("the data is damaged behind byte %d", s.end)
+	damaged := fmt.Errorf("the data is damaged after byte %d", s.end)
 	if s.hasLaterBatch(data) || s.fullyWritten(data) {
 		return damaged
 	}

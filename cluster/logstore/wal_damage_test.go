@@ -379,7 +379,7 @@ func TestLostLastWrite(t *testing.T) {
 			}
 		}
 		refused, last := walVerdictOf(t, killed)
-		if !strings.Contains(refused, "damaged") && !strings.Contains(refused, "cut off") {
+		if !strings.Contains(refused, "damaged") && !strings.Contains(refused, "truncated") {
 			t.Errorf("entry %d was lost, and the log ends with %d: %q", index, last, refused)
 		}
 		if index%7 == 0 {

@@ -107,8 +107,9 @@ func openWALMeta(dir string, readOnly bool, retrier *spaceRetrier) (m *walMeta, 
 	}()
 	defer RefuseDamage(&err)()
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.New("it is missing: without it the node has lost its votes and must not continue; if the file was " +
-			"only moved, put it back, but never an older copy; otherwise move the data directory aside, and give the node a new id")
+		return nil, errors.New("it is missing, so the node has lost its voting history and cannot start safely; " +
+			"if the file was only moved, put it back, but never use an older copy; otherwise move the data directory aside, " +
+			"and give the node a new id")
 	}
 	if err := walkBolt(path, func(_, _ []byte) error { return nil }); err != nil {
 		return nil, err
@@ -154,7 +155,7 @@ func (m *walMeta) CommitState(s types.PersistentState) error {
 	hasNewSegment := last != nil && (m.tail() == nil || last.ID != m.tail().ID)
 	if hasNewSegment {
 		if err := m.retrier.write(OutOfSpace, func() error { return m.makeSegment(last) }); err != nil {
-			return fmt.Errorf("make segment %s: %w", segment.FileName(*last), err)
+			return fmt.Errorf("create segment %s: %w", segment.FileName(*last), err)
 		}
 		end = last.BaseIndex // the new segment is empty, so the log ends before this index
 	}
@@ -171,7 +172,7 @@ func (m *walMeta) recordMissing(r indexRange) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if len(m.record.Missing) >= maxWALMissing {
-		return fmt.Errorf("entries are missing at %d places of the log", maxWALMissing)
+		return fmt.Errorf("the log already has %d gaps, which is the maximum", maxWALMissing)
 	}
 	missing := append(slices.Clip(m.record.Missing), r)
 	return m.commit(walRecord{m.record.PersistentState, m.record.Reached, missing})
@@ -217,7 +218,7 @@ func (m *walMeta) makeSegment(info *types.SegmentInfo) error {
 		return err
 	}
 
-	sizeErr := m.ops.do("size a segment", func() error { return f.Truncate(int64(info.SizeLimit)) })
+	sizeErr := m.ops.do("resize a segment", func() error { return f.Truncate(int64(info.SizeLimit)) })
 	flushErr := m.ops.do("flush a segment", f.Sync)
 	if err := errors.Join(sizeErr, flushErr, f.Close()); err != nil {
 		return err
@@ -277,7 +278,7 @@ func (m *walMeta) get(key []byte, value any) error {
 	return m.db.View(func(tx *bbolt.Tx) error {
 		b := tx.Bucket(walMetaBucket)
 		if b == nil {
-			return errors.New("the data is damaged: everything is missing")
+			return errors.New("the data is damaged: all metadata is missing")
 		}
 		raw := b.Get(key)
 		cut := len(raw) - checksumBytes

@@ -54,7 +54,7 @@ func TestApplyTheManual(t *testing.T) {
 	save(strings.NewReplacer("Blue", "Red", `plan = "gold"`, `plan = "gould"`, `"records:read"`, `"read"`, "https://crm", "ftp://crm",
 		`["customer.*"]`, `["a,b"]`, "STRIPE_WEBHOOK_SECRET", "UNSET").Replace(block("toml")))
 	run("syllecta apply setup.toml", cli.ExitUsage, "setup.toml:9: plan \"gould\"", "did you mean gold?", "setup.toml:14: scopes[0]",
-		"setup.toml:18: an element of secrets needs the variable UNSET", "setup.toml:24: callbackUrl", "setup.toml:25: eventTypes[0]", "5 faults")
+		"setup.toml:18: an element of secrets refers to the environment variable UNSET", "setup.toml:24: callbackUrl", "setup.toml:25: eventTypes[0]", "5 errors")
 	if after := audited(); after != before {
 		t.Errorf("the audit log was\n%s\nand is\n%s", before, after)
 	}
@@ -125,7 +125,7 @@ keep source shop stripe/default
   not in the file: secret sec_ID
 keep destination shop stripe/default crm
   not in the file: setting headers
-The cluster has all that is in the file, and 9 things more; nothing was changed.
+The cluster matches the file, except for 9 items not in the file; nothing was changed.
 `
 	if got := apply(regexp.MustCompile(`(?m)^ .*\n`).ReplaceAllString(whole, "")); got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)

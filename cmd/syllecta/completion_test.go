@@ -47,7 +47,7 @@ func TestNamesComplete(t *testing.T) {
 		"source delete --tenant shop x ":             "",
 		"source secret add --tenant shop ":           "stripe\thttps://shop.example/hooks|github/ci",
 		"source secret remove --tenant shop ":        "stripe\thttps://shop.example/hooks|github/ci",
-		"source secret remove --tenant shop stripe ": "sec_1\tends in 6789|sec_2\tshort",
+		"source secret remove --tenant shop stripe ": "sec_1\tends in 6789|sec_2\ttoo short to show its ending",
 		"source secret remove --tenant shop a b ":    "",
 		"source create --name ":                      "",
 		"usage --tenant ":                            "shop\tThe Shop|demo",

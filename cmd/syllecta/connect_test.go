@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
@@ -30,7 +31,7 @@ func TestOperatorTokenFile(t *testing.T) {
 		}
 	}
 	for _, verb := range []string{"tenant list", "cluster promote n2", "key list --tenant shop"} {
-		if _, errText, code := program.Run(t, byVariable, strings.Fields(verb)...); code != cli.ExitNotAuthorised || !strings.Contains(errText, "operator token only serves") {
+		if _, errText, code := program.Run(t, byVariable, strings.Fields(verb)...); code != cli.ExitNotAuthorised || !strings.Contains(errText, "operator token works only with") {
 			t.Errorf("%s: %d %s", verb, code, errText)
 		}
 	}
@@ -87,5 +88,25 @@ func TestTokenSources(t *testing.T) {
 	}
 	if _, _, code := program.Run(t, nil, "tenant", "list"); code != cli.ExitNotAuthorised {
 		t.Errorf("no token: got exit code %d, want %d", code, cli.ExitNotAuthorised)
+	}
+}
+
+// An unknown token and a token that a proxy has removed have the same code. The details are those that every release sends.
+func TestOnlyAnUnknownTokenIsBlamed(t *testing.T) {
+	t.Parallel()
+	for detail, want := range map[string]string{
+		"the cluster does not know this admin token":      "the cluster does not know the admin token in SYLLECTA_ADMIN_TOKEN",
+		"send the admin token as Authorization: Bearer …": "send the admin token as Authorization",
+	} {
+		node := clitest.NewNode(t, func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Content-Type", "application/problem+json")
+			w.WriteHeader(http.StatusForbidden)
+			fmt.Fprintf(w, `{"status":403,"code":"invalid_api_key","detail":%q}`, detail)
+		})
+		environ := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
+		_, errText, code := program.Run(t, environ, "tenant", "list")
+		if code != cli.ExitNotAuthorised || !strings.Contains(errText, want) {
+			t.Errorf("%s: got exit code %d and %q, want %d and %q", detail, code, errText, cli.ExitNotAuthorised, want)
+		}
 	}
 }

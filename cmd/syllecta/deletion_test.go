@@ -31,18 +31,18 @@ func TestDeletionVerbs(t *testing.T) {
 		requests    int
 		code        int
 	}{
-		{"tenant delete shop --yes", "shop is deleted, with 2 results, 1 lock and 3 events", 3, cli.ExitOK},
-		{"tenant delete going", "going is deleted", 3, cli.ExitOK},
+		{"tenant delete shop --yes", "deleted tenant shop, including 2 results, 1 lock and 3 events", 3, cli.ExitOK},
+		{"tenant delete going", "deleted tenant going,", 3, cli.ExitOK},
 		{"tenant delete shop", "add --yes", 1, cli.ExitUsage},
 		{"tenant delete live --yes", "first run: syllecta tenant suspend live", 1, cli.ExitConflict},
-		{"record erase s --prefix a --tenant shop --yes", "deleted 2 results and 1 lapsed lock\nnot deleted: 1 live lock", 1, cli.ExitOK},
+		{"record erase s --prefix a --tenant shop --yes", "deleted 2 results and 1 lapsed lock\nnot deleted: 1 active lock", 1, cli.ExitOK},
 		{"record erase s --prefix a --tenant trial --dry-run", "would delete 2 results and 0 lapsed locks, such as:\n  a1\n  a2\n", 1, cli.ExitOK},
 		{"record erase s --prefix a --tenant lost --yes", "GET /v1/deletions/del_2 shows the progress; " +
-			"once a deletion has ended, the same command begins a new one, which also removes the results saved since", 2, cli.ExitNotFound},
+			"if the deletion has finished, running the command again starts a new one, which also deletes results saved in the meantime", 2, cli.ExitNotFound},
 		{"record erase --help", "also removes the results saved since", 0, cli.ExitOK},
 		{"record erase s --all --tenant trial", "add --yes", 1, cli.ExitUsage},
-		{"record erase s --prefix= --tenant shop --yes", "either --prefix", 0, cli.ExitUsage},
-		{"record erase s --prefix a --all --tenant shop --yes", "either --prefix", 0, cli.ExitUsage},
+		{"record erase s --prefix= --tenant shop --yes", "either a non-empty --prefix", 0, cli.ExitUsage},
+		{"record erase s --prefix a --all --tenant shop --yes", "either a non-empty --prefix", 0, cli.ExitUsage},
 	} {
 		api := clitest.NewAdminAPI(t, answers)
 		out, errText, code := program.Run(t, api.Env(), strings.Fields(c.args)...)

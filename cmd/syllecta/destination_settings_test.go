@@ -58,7 +58,7 @@ var destinationSettings = map[string]destinationSetting{
 	},
 	"resignSecret": {
 		value: `"whsec_ofTheApplication"`, shown: [2]string{"resigns", "true"},
-		command: "update --resign-secret-file {secret}", printed: "made afresh",
+		command: "update --resign-secret-file {secret}", printed: "re-signed for each attempt",
 		form: "resign", inputs: "secret=whsec_ofTheApplication", onPage: "re-signed",
 	},
 	"timeoutSeconds": {

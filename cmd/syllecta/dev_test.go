@@ -301,7 +301,7 @@ func verbsAgainst(t *testing.T, r dev.Ready) {
 	t.Helper()
 	for _, n := range r.Nodes {
 		environ := map[string]string{"SYLLECTA_SERVER": n.URL, "SYLLECTA_ADMIN_TOKEN_FILE": r.AdminTokenFile}
-		if out, errText, _ := program.Run(t, environ, "doctor"); !strings.Contains(out, "checks are fine") { // a busy machine has warnings
+		if out, errText, _ := program.Run(t, environ, "doctor"); !strings.Contains(out, "checks passed") { // a busy machine has warnings
 			t.Errorf("doctor at %s: %s%s", n.Name, out, errText)
 		}
 		slug := "shop-" + n.Name
@@ -451,7 +451,7 @@ func TestDevPortInUse(t *testing.T) {
 		cmd := exec.CommandContext(ctx, path, "dev", fmt.Sprintf("--port=%d", base))
 		out, err := cmd.CombinedOutput()
 		cancel()
-		want := fmt.Sprintf("syllecta: port %d is already in use (%s); choose another base with --port\n", taken, c.use)
+		want := fmt.Sprintf("syllecta: port %d is already in use (%s); choose another base port with --port\n", taken, c.use)
 		var exit *exec.ExitError
 		if !errors.As(err, &exit) || exit.ExitCode() != cli.ExitFailure || string(out) != want {
 			t.Errorf("%s %s: got %v, %q, want %q", c.network, c.use, err, out, want)
@@ -497,7 +497,7 @@ func TestDevRefusesDataOfAnotherSize(t *testing.T) {
 	}
 	port := fmt.Sprintf("--port=%d", testcluster.FreeBlock(t))
 	_, errText, code := program.Run(t, nil, "dev", "--nodes=5", "--data-dir="+dir, port)
-	if code != cli.ExitUsage || !strings.Contains(errText, "holds a cluster of 3 nodes; use --nodes 3") {
+	if code != cli.ExitUsage || !strings.Contains(errText, "contains a cluster of 3 nodes; use --nodes 3") {
 		t.Errorf("got exit code %d, %q", code, errText)
 	}
 }

@@ -45,8 +45,8 @@ func TestSIGHUPReloadsCertificatesAndKeys(t *testing.T) {
 	n.check(n.command("syllecta tls init n1=127.0.0.1").Run())
 	send := n.hangUp(n.example+" --node-ca-file tls/ca.pem --node-cert-file tls/n1.pem --node-key-file tls/n1.key"+
 		" --http-cert-file tls/n1-http.pem --http-key-file tls/n1-http.key --gossip-key-file tls/gossip.key", "ready to use")
-	send("got SIGHUP", "reloaded the certificate of the HTTP API", "reloaded the file of key-encryption keys", "reloaded the CA",
-		`"of":"the certificate of this node"`, `"of":"the gossip keys"`)
+	send("received SIGHUP", "reloaded the certificate of the HTTP API", "reloaded the file of key-encryption keys", "reloaded the CA",
+		`"of":"the node certificate"`, `"of":"the gossip keys"`)
 
 	n.check(os.WriteFile(filepath.Join(n.dir, "tls/n1-http.pem"), []byte("broken"), 0o600))
 	for range 2 { // each signal gets its answer
@@ -78,5 +78,5 @@ func TestProxyOutlivesSIGHUP(t *testing.T) {
 	node := clitest.NewNode(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "{}") })
 	n.env = append(n.env, "SYLLECTA_API_KEY=key", "SYLLECTA_SERVER="+node.URL)
 	send := n.hangUp("syllecta proxy --listen 127.0.0.1:0 --scope s --principal-header X-User --upstream "+node.URL, "proxy is listening")
-	send("got SIGHUP")
+	send("ignored SIGHUP")
 }

@@ -55,7 +55,7 @@ func TestMistakesAreNamed(t *testing.T) {
 	for args, want := range map[string]string{
 		"tenant create":                     "tenant create needs a slug: syllecta tenant create SLUG",
 		"record show orders":                "record show needs a key",
-		"events show":                       "events show needs the id of an event",
+		"events show":                       "events show needs an event ID",
 		"tenant create a b":                 "tenant create has too many arguments",
 		"tenat":                             "did you mean tenant?",
 		"tenat list --json":                 "did you mean tenant?",
@@ -63,7 +63,7 @@ func TestMistakesAreNamed(t *testing.T) {
 		"key list -tenant shop":             "did you mean --tenant?",
 		"once --wiat 1s":                    "did you mean --wait?",
 		"tenant list --nonsense":            "unknown flag: --nonsense\n",
-		"tenant list --server https://" + api.Listener.Addr().String(): "the port speaks no TLS: name it with http://",
+		"tenant list --server https://" + api.Listener.Addr().String(): "the port does not use TLS, so use an http:// URL",
 	} {
 		if _, errText, code := program.Run(t, api.Env(), strings.Fields(args)...); code == cli.ExitOK || !strings.Contains(errText, want) {
 			t.Errorf("%s: got exit code %d and %q, want %q", args, code, errText, want)

@@ -71,5 +71,5 @@ func readPage(pages []string, link string) ([]byte, error) {
 			return docs.Pages.ReadFile(page)
 		}
 	}
-	return nil, cli.UsageErrorf("this binary has no page %q; list its pages with: syllecta manual", cli.Shorten(link))
+	return nil, cli.UsageErrorf("the manual has no page %q; list the pages with: syllecta manual", cli.Shorten(link))
 }

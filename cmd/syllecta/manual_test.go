@@ -34,7 +34,7 @@ func TestManualPrintsPages(t *testing.T) {
 		}
 	}
 	for _, link := range []string{"", "full.md", "tasks", "../api/client/README.md"} {
-		if out, errText, code := program.Run(t, nil, "manual", link); code != cli.ExitUsage || out != "" || !strings.Contains(errText, "list its pages") {
+		if out, errText, code := program.Run(t, nil, "manual", link); code != cli.ExitUsage || out != "" || !strings.Contains(errText, "list the pages") {
 			t.Errorf("%q: exit code %d, %s", link, code, errText)
 		}
 	}

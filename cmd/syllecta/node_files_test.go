@@ -111,7 +111,7 @@ func TestNodeStartsWithoutItsBackupDirectory(t *testing.T) {
 	}
 
 	n.start(server, "ready to use")
-	const warning = "cannot keep its backups in disk/backups: mkdir disk: not a directory"
+	const warning = "cannot store its backups in disk/backups: mkdir disk: not a directory"
 	testcluster.Eventually(t, warning, func() bool {
 		out, _ = n.command("syllecta doctor --admin-token-file secrets/admin-token --server " + n.url).CombinedOutput()
 		return strings.Contains(string(out), warning)

@@ -141,12 +141,12 @@ func TestOneNodeIsOneCommand(t *testing.T) {
 	n.wantPage(browser, http.MethodGet, n.url+"/backoffice/t/default", http.StatusOK, "Last 24 hours")
 	stop()
 
-	n.start(n.example+" --data-dir other", "has the key of another cluster")()
+	n.start(n.example+" --data-dir other", "contains an API key of another cluster")()
 	if secrets() != first {
 		t.Error("a new data directory has changed a secret")
 	}
 	n.check(os.Remove(filepath.Join(n.dir, "secrets/kek")))
-	n.wantRefusal(n.example, "put your copy back")
+	n.wantRefusal(n.example, "restore the file from your copy")
 	if n.read("secrets/kek") != "" {
 		t.Error("a lost key was replaced")
 	}

@@ -101,7 +101,7 @@ func TestPipesHaveTheRulesOfFiles(t *testing.T) {
 	}
 	for path, want := range map[string]string{
 		clitest.Pipe(t, strings.Repeat(" ", secretfile.MaxBytes)+clitest.Token): "is larger than 262144 bytes",
-		clitest.Pipe(t, ""): "it has 0 bytes",
+		clitest.Pipe(t, ""): "contains 0 bytes",
 		open:                "can be read by others",
 		"/dev/null":         "is not a regular file",
 	} {

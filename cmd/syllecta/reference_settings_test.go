@@ -32,7 +32,7 @@ These settings [must be equal on all nodes](../tasks/configure.md#settings-that-
 
 // settingHelp splits the description of a setting's flag into the meaning, the mark of an equal setting, the allowed values, the
 // default and the variables.
-var settingHelp = regexp.MustCompile(`^(.+?)(; must be equal on all nodes)?; ([^;]+(?:; several [^;]+)?) \(default (\S+)\) \[(.+)\]$`)
+var settingHelp = regexp.MustCompile(`^(.+?)(; must be equal on all nodes)?; ([^;]+(?:; for several, [^;]+)?) \(default (\S+)\) \[(.+)\]$`)
 
 func settingsPage(t *testing.T) string {
 	t.Helper()

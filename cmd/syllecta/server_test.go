@@ -45,7 +45,7 @@ func freeAddresses(t *testing.T, nodes int) []nodeAddresses {
 func TestServerUsage(t *testing.T) {
 	t.Parallel()
 	_, errText, code := program.Run(t, nil, "server", "--data-dir=d", "--raft-multiplier=11")
-	if want := `syllecta: --raft-multiplier: "11" is not allowed; it must be a whole number from 1 to 10` + "\n"; code != cli.ExitUsage || errText != want {
+	if want := `syllecta: --raft-multiplier: invalid value "11"; it must be a whole number from 1 to 10` + "\n"; code != cli.ExitUsage || errText != want {
 		t.Errorf("exit code %d, %q, want %q", code, errText, want)
 	}
 	out, _, code := program.Run(t, nil, "server", "--help")

@@ -94,7 +94,7 @@ func TestLegacyBackupMigrates(t *testing.T) {
 		{"undamaged", []string{"snapshot", "verify", saved}},
 		{"release 581cd29", []string{"snapshot", "inspect", saved}},
 		{"restored", []string{"snapshot", "restore", saved, "--yes", token, "--server", node.url}},
-		{"up to entry 10", []string{"audit", "verify", "--expect", told.AuditHash, token, "--server", node.url}},
+		{"entry 10 has the expected hash", []string{"audit", "verify", "--expect", told.AuditHash, token, "--server", node.url}},
 	} {
 		if out, errText, code := program.Run(t, nil, step.args...); code != 0 || !strings.Contains(out+errText, step.want) {
 			t.Fatalf("%v: exit code %d, %s%s", step.args, code, out, errText)

@@ -155,7 +155,7 @@ func TestTLSCluster(t *testing.T) {
 	want := clitest.ReadCert(t, made.Dir, "n1-http.pem")
 	testcluster.Eventually(t, "the new HTTP certificate", func() bool { return want.Equal(servedCertificate(t, renewed, made.CAFile)) })
 	testcluster.Eventually(t, "the new node certificate", func() bool {
-		return strings.Contains(renewed.logged(t), `"of":"the certificate of this node"`)
+		return strings.Contains(renewed.logged(t), `"of":"the node certificate"`)
 	})
 	if _, errText, code := program.Run(t, verbs(renewed), "tenant", "create", "renewed"); code != cli.ExitOK {
 		t.Errorf("after the renewal: exit code %d, %s", code, errText)
@@ -200,7 +200,7 @@ func TestServerRefusesTheWrongCertificate(t *testing.T) {
 	tlsInit(t, dir, "n1=127.0.0.1", "n2=127.0.0.1")
 	at := freeAddresses(t, 1)[0]
 	for _, c := range []struct{ id, files, want string }{
-		{"n1", "n1-http", "is not that of a node"},
+		{"n1", "n1-http", "is not a node certificate"},
 		{"n1", "n2", `is the certificate of node "n2"`},
 	} {
 		_, errText, code := program.Run(t, nil, "server", "--data-dir="+t.TempDir(), "--node-id="+c.id, "--bootstrap",
@@ -222,7 +222,7 @@ func TestTLSInitTellsWhatToDo(t *testing.T) {
 	out, _, code := program.Run(t, nil, "tls", "init", "--dir", dir, "--cluster-name=shop", "n1=10.0.0.1", "n2=10.0.0.2")
 	for _, want := range []string{
 		"Made a CA, a gossip key and certificates, in " + dir,
-		"n1          ca.pem gossip.key n1.pem n1.key n1-http.pem n1-http.key  ",
+		"n1    ca.pem gossip.key n1.pem n1.key n1-http.pem n1-http.key  ",
 		"Settings of n2:\n  --node-id n2 --cluster-name shop --node-ca-file ca.pem --node-cert-file n2.pem " +
 			"--node-key-file n2.key --http-cert-file n2-http.pem --http-key-file n2-http.key --gossip-key-file gossip.key\n",
 		"--ca-file " + filepath.Join(dir, "ca.pem"),
@@ -272,11 +272,11 @@ func TestCAFile(t *testing.T) {
 		{"by flag", env, []string{"--ca-file", made.CAFile}, cli.ExitOK, ""},
 		{"by environment", withCA, nil, cli.ExitOK, ""},
 		{"the flag wins", withCA, []string{"--ca-file", other.CAFile}, cli.ExitUnreachable,
-			"name the CA that signed it with --ca-file"},
-		{"without", env, nil, cli.ExitUnreachable, "name the CA that signed it with --ca-file"},
+			"specify the CA that signed it with --ca-file"},
+		{"without", env, nil, cli.ExitUnreachable, "specify the CA that signed it with --ca-file"},
 		{"no file", env, []string{"--ca-file", "none"}, cli.ExitUsage, "CA file: open none"},
 		{"plain", env, []string{"--server", strings.Replace(node.URL, "https", "http", 1)}, cli.ExitUsage,
-			"speaks TLS: name it with https://"},
+			"speaks TLS; use an https:// URL"},
 	} {
 		_, errText, code := program.Run(t, c.env, append([]string{"tenant", "list"}, c.args...)...)
 		if code != c.code || !strings.Contains(errText, c.want) {

@@ -34,9 +34,9 @@ func TestFlagsTakeWhatPeopleType(t *testing.T) {
 		"record|show|s|k |--tenant|t":                                `key=k+`,
 		"record|list|--tenant|t|--scope|'S' ":                        `scope=%27S%27+`,
 
-		"plan|set|p|--max-stored-bytes|1,5GB":      "a comma may mark",
+		"plan|set|p|--max-stored-bytes|1,5GB":      "a comma is ambiguous",
 		"key|create|--tenant|t|--expires-in|1M":    "minutes or months",
-		"events|list|--tenant|t|--from|25/12/2026": "write the year first",
+		"events|list|--tenant|t|--from|25/12/2026": "put the year first",
 	} {
 		api := clitest.NewAdminAPI(t, nil)
 		_, errText, _ := program.Run(t, api.Env(), strings.Split(line, "|")...)

@@ -11,7 +11,7 @@ import (
 )
 
 // errAborted is the error for a handler that has aborted its response with http.ErrAbortHandler.
-var errAborted = errors.New("the response broke off")
+var errAborted = errors.New("the response was aborted")
 
 // Serve calls a handler with a client's request, and returns the buffered response. It may modify the request, and closes
 // its body.

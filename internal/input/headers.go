@@ -22,7 +22,7 @@ func Headers(text string) (map[string]string, error) {
 			return nil, fmt.Errorf("line %d must be a name, a colon and a value, such as X-Api-Key: abc", i+1)
 		}
 		if _, twice := headers[name]; twice {
-			return nil, fmt.Errorf("line %d repeats the name of an earlier one", i+1)
+			return nil, fmt.Errorf("line %d repeats an earlier header name", i+1)
 		}
 		headers[name] = Trim(value)
 	}

@@ -125,7 +125,7 @@ func TestSize(t *testing.T) {
 	check(t, Size, map[string]string{
 		"1_000": "1000", "1,000 bytes": "1000", "1GB": "1000000000", "1.5 gb": "1500000000", "2GiB": "2147483648", "512Mi": "536870912",
 		"1.1 KiB": "1126", "0.125GB": "125000000", "1,000,000 kB": "1000000000",
-		"1,5GB": "!comma", "1,500 MB": "!comma", "1.500 MB": "!point", "1G": "!write GB or GiB", "1.5": "!whole",
+		"1,5GB": "!comma", "1,500 MB": "!comma", "1.500 MB": "!point", "1G": "!use GB or GiB", "1.5": "!whole",
 		"9000 PiB": "!too large", "GB": "!not a size", "1 Gbit": "!not a size", "": "!not a size",
 	})
 }
@@ -134,9 +134,9 @@ func TestDuration(t *testing.T) {
 	check(t, Duration, map[string]string{
 		"0": "0s", "1.500s": "1.5s", "-1d": "-24h0m0s", "7d": "168h0m0s", "7 days": "168h0m0s", "1d12h": "36h0m0s", "1.5D": "36h0m0s",
 		"2w": "336h0m0s", "1y": "8760h0m0s", "1 hour, 30 min": "1h30m0s", "'5 s'\r": "5s",
-		"1M": "!minutes or months", "1 month": "!months differ", "30": "!needs a unit", "1h30": "!needs a unit", "1,5h": "!comma",
+		"1M": "!minutes or months", "1 month": "!months vary", "30": "!needs a unit", "1h30": "!needs a unit", "1,5h": "!comma",
 		"5 s 10 min 2 h": "!or several", "5m 5m": "!or several",
-		"200y200y": "!too large", "300y": "!too large", "": "!not a length", "d": "!not a length", "1.2.3d": "!not a length", "1x": "!not a length",
+		"200y200y": "!too large", "300y": "!too large", "": "!not a duration", "d": "!not a duration", "1.2.3d": "!not a duration", "1x": "!not a duration",
 	})
 }
 
@@ -159,8 +159,8 @@ func TestTime(t *testing.T) {
 		"2026-12-25": "2026-12-24 23:00:00", "today": "2026-12-25 23:00:00", "Yesterday": "2026-12-24 23:00:00",
 		"now": "2026-12-25 23:30:00", "1h": "2026-12-25 22:30:00", "-1h": "2026-12-25 22:30:00", "2 days ago": "2026-12-23 23:30:00",
 		"in 1d": "2026-12-26 23:30:00", "+1h": "2026-12-26 00:30:00", "2026-10-25 02:30 CEST": "2026-10-25 00:30:00",
-		"25/12/2026": "!year first", "01.02.26 10:00": "!year first", "2026-02-30": "!calendar", "2026-12-25 25:00": "!time of day",
-		"2026-10-25 02:30": "!twice", "2026-03-29 02:30": "!skip", "2026-12-25 10:00 IST": "!not unique", "1M": "!minutes or months",
+		"25/12/2026": "!year first", "01.02.26 10:00": "!year first", "2026-02-30": "!not a valid date", "2026-12-25 25:00": "!time of day",
+		"2026-10-25 02:30": "!twice", "2026-03-29 02:30": "!does not exist", "2026-12-25 10:00 IST": "!abbreviations are ambiguous", "1M": "!minutes or months",
 		"": "!not a time", "0": "!not a time", "1798192800": "!not a time", "2026-12-25T10:00+24:00": "!not a time",
 	})
 	check(t, in("America/Santiago"), map[string]string{"2026-09-06": "2026-09-06 04:00:00"})

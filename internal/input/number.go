@@ -12,8 +12,8 @@ import (
 const maxValueBytes = 100
 
 var (
-	errComma    = errors.New("a comma may mark decimals or thousands; write decimals with a point, and thousands without a mark")
-	errPoint    = errors.New("a point before three digits may mark decimals or thousands; write thousands without a mark, or fewer decimals")
+	errComma    = errors.New("a comma is ambiguous; use a point for decimals, and no thousands separator")
+	errPoint    = errors.New("a point followed by three digits is ambiguous; remove the thousands separator, or use fewer decimals")
 	errNoNumber = errors.New("it is not a number")
 	errNoSize   = errors.New("it is not a size such as 4096, 500 MB or 2GiB")
 	errTooLarge = errors.New("it is too large")
@@ -94,7 +94,7 @@ func Size(text string) (int64, error) {
 		return 0, err
 	case !known && sizeUnits[name+"ib"] > 0: // for M or G, Kubernetes counts in 1000s, and Docker and systemd in 1024s
 		prefix := strings.ToUpper(name)
-		return 0, errors.New(prefix + " may count in 1000s or in 1024s; write " + prefix + "B or " + prefix + "iB")
+		return 0, errors.New(prefix + " is ambiguous (powers of 1000 or 1024); use " + prefix + "B or " + prefix + "iB")
 	case !known:
 		return 0, errNoSize
 	case unit == 1:

@@ -27,7 +27,7 @@ var ErrTooLong = errors.New("it is too long")
 // mark. Text in any other encoding is not converted, and not copied.
 func Decode(raw []byte) ([]byte, error) {
 	if bytes.HasPrefix(raw, []byte("\xff\xfe\x00\x00")) || bytes.HasPrefix(raw, []byte("\x00\x00\xfe\xff")) {
-		return nil, errors.New("it is in UTF-32; save it as UTF-8")
+		return nil, errors.New("it is encoded as UTF-32; save it as UTF-8")
 	}
 	if order := utf16Order(raw); order != nil {
 		var err error
@@ -74,7 +74,8 @@ func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
 		raw = raw[size:]
 	}
 	if len(raw) > 0 {
-		return nil, fmt.Errorf("it begins as UTF-16, but line %d is not; save it as UTF-8", 1+bytes.Count(text, []byte("\n")))
+		return nil, fmt.Errorf("it starts as UTF-16, but line %d is not valid UTF-16; save it as UTF-8",
+			1+bytes.Count(text, []byte("\n")))
 	}
 	return text, nil
 }
@@ -174,7 +175,7 @@ func Value(text string) string {
 }
 
 // ErrQuoted is the error that Secret returns for a secret in quotes.
-var ErrQuoted = errors.New("it has quotes around it, which would count as part of the secret; remove them")
+var ErrQuoted = errors.New("it is enclosed in quotes, which would become part of the secret; remove them")
 
 // Secret trims a secret. It keeps quotes, because any character may be part of a secret. For a secret in quotes, it returns
 // both the trimmed text and ErrQuoted.

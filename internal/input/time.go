@@ -13,7 +13,7 @@ import (
 const day = 24 * time.Hour
 
 var (
-	errNoDuration = errors.New("it is not a length of time such as 90s, 15m, 12h or 7d")
+	errNoDuration = errors.New("it is not a duration such as 90s, 15m, 12h or 7d")
 	errNoUnit     = errors.New("a number needs a unit: s, m, h, d or w")
 	errNoTime     = errors.New("it is not a time such as 2026-12-25, 2026-12-25 10:00, 2026-12-25T10:00:00+01:00 or 1h ago")
 
@@ -48,7 +48,8 @@ func Duration(text string) (time.Duration, error) {
 			return 0, errTooLarge
 		}
 		if previousUnit != 0 && unit >= previousUnit { // "5 s 10 min" is a list without its commas
-			return 0, errors.New("it may be one length of time or several; write the largest unit first, or commas in a list")
+			return 0, errors.New("it could be one duration or several; put the largest unit first, " +
+				"or separate the items of a list with commas")
 		}
 		previousUnit = unit
 		rest = rest[len(part[0]):]
@@ -78,7 +79,7 @@ func durationOf(digits, unitName string) (d, unit time.Duration, err error) {
 
 func durationUnit(name string) (time.Duration, error) {
 	if name == "M" {
-		return 0, errors.New("a capital M may be minutes or months; write m for minutes, or days such as 30d")
+		return 0, errors.New("a capital M could mean minutes or months; use m for minutes, or days such as 30d")
 	}
 	switch strings.ToLower(name) {
 	case "ms", "msec", "millisecond", "milliseconds":
@@ -96,7 +97,7 @@ func durationUnit(name string) (time.Duration, error) {
 	case "y", "year", "years":
 		return 365 * day, nil
 	case "mo", "month", "months":
-		return 0, errors.New("months differ in length; write days such as 30d")
+		return 0, errors.New("months vary in length; use days, such as 30d")
 	case "":
 		return 0, errNoUnit
 	}
@@ -125,9 +126,9 @@ func Day(text string, zone *time.Location, now time.Time) (time.Time, error) {
 	}
 	switch {
 	case dayFirstOrSecond.MatchString(text):
-		return time.Time{}, errors.New("day and month come in either order in such a date; write the year first, as in 2026-12-25")
+		return time.Time{}, errors.New("the order of day and month is ambiguous; put the year first, as in 2026-12-25")
 	case !ok:
-		return time.Time{}, errors.New("it is not a day of the calendar such as 2026-12-25")
+		return time.Time{}, errors.New("it is not a valid date such as 2026-12-25")
 	}
 	start := inZone(date, zone)
 	if start.Day() != date.Day() { // a change of the clocks skips this midnight
@@ -153,7 +154,7 @@ func Time(text string, zone *time.Location, now time.Time) (time.Time, error) {
 	}
 	clock, ok := parseAny(clockLayouts, strings.ReplaceAll(parts[2], " ", ""))
 	if !ok {
-		return time.Time{}, errors.New("it has no time of day from 00:00 to 23:59")
+		return time.Time{}, errors.New("the time of day must be from 00:00 to 23:59")
 	}
 	wall := clock.AddDate(date.Year(), int(date.Month())-1, date.Day()-1)
 	switch offset, name := parts[3], parts[4]; {
@@ -180,7 +181,8 @@ func resolveWallTime(zone *time.Location, wall time.Time, abbreviation string) (
 			continue
 		}
 		if !found.IsZero() && !found.Equal(at) {
-			return time.Time{}, fmt.Errorf("the clocks of %s show that time twice; add an offset such as %s", zone, at.Format("-07:00"))
+			return time.Time{}, fmt.Errorf("that time occurs twice in the time zone %s, because of a clock change; "+
+				"add an offset such as %s", zone, at.Format("-07:00"))
 		}
 		found = at
 	}
@@ -188,9 +190,10 @@ func resolveWallTime(zone *time.Location, wall time.Time, abbreviation string) (
 	case !found.IsZero():
 		return found, nil
 	case abbreviation != "":
-		return time.Time{}, errors.New("the short names of zones are not unique; write UTC, or an offset such as +01:00")
+		return time.Time{}, errors.New("time zone abbreviations are ambiguous; use UTC, or an offset such as +01:00")
 	}
-	return time.Time{}, fmt.Errorf("the clocks of %s skip that time; add an offset such as +01:00", zone)
+	return time.Time{}, fmt.Errorf("that time does not exist in the time zone %s, because of a clock change; "+
+		"add an offset such as +01:00", zone)
 }
 
 // relative parses "now", or a duration before or after now.

@@ -41,7 +41,7 @@ func Path(text string) (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", fmt.Errorf("~ stands for the home directory, but %w; write the whole path", err)
+		return "", fmt.Errorf("cannot expand ~ to the home directory: %w; use the full path", err)
 	}
 	return home + path[1:], nil
 }

@@ -33,7 +33,7 @@ func parseCertificates(path string, rest []byte) ([]*x509.Certificate, error) {
 			break
 		}
 		if block.Type != "CERTIFICATE" {
-			return nil, fmt.Errorf("%s holds a %.40q where certificates are expected", path, block.Type)
+			return nil, fmt.Errorf("%s contains a PEM block of type %.40q, but must contain only certificates", path, block.Type)
 		}
 		cert, err := x509.ParseCertificate(block.Bytes)
 		if err != nil {
@@ -42,7 +42,7 @@ func parseCertificates(path string, rest []byte) ([]*x509.Certificate, error) {
 		certs = append(certs, cert)
 	}
 	if len(certs) == 0 {
-		return nil, fmt.Errorf("%s holds no certificate in PEM", path)
+		return nil, fmt.Errorf("%s contains no PEM certificate", path)
 	}
 	return certs, nil
 }

@@ -153,7 +153,7 @@ func TestProvidersSecretWasRolled(t *testing.T) {
 	}
 	p.awaitFiring("SyllectaSourceRefusing")
 	p.wantFired("SyllectaSourceRefusing ticket")
-	wantDoctor(t, c.Leader(), "source_refusing", "28 webhooks", "the signature fits no secret")
+	wantDoctor(t, c.Leader(), "source_refusing", "28 webhooks", "the signature matches no secret")
 	wantDoctorFails(t, c.Leader())
 
 	sendEvents(t, c, 2)

@@ -123,7 +123,7 @@ func TestEveryPage(t *testing.T) {
 	check("source-settings", "Cancel")
 	visit("source-delete", demo+"/sources/"+source+"/delete", "Cancel")
 	refusing, repeating := addIntake(t, d, destination.URL)
-	visit("source-refusing", demo+"/sources/"+refusing, "the signature fits no secret")
+	visit("source-refusing", demo+"/sources/"+refusing, "the signature matches no secret")
 	visit("source-mismatch", demo+"/sources/"+addMismatch(t, d, destination.URL), "set hmac.prefix")
 	visit("sources-refusing", demo+"/sources", "Rejecting")
 	visit("source-repeating", demo+"/sources/"+repeating, "a different payload")
@@ -198,7 +198,7 @@ func addData(t *testing.T, d *dev, destination string) (source, event string) {
 	ctx, admin := t.Context(), d.admin.ForTenant("demo")
 	must(d.admin.PutPlan(ctx, types.Plan{Name: "gold", MonthlyClaims: 25, MonthlyEvents: 1000}))
 	must(admin.UpdateTenant(ctx, types.TenantChange{Plan: new("gold")}))
-	must(d.demo.ClaimRecord(ctx, types.Claim{Scope: "payouts", Key: "payout-17", LockMs: new(int64(1000))}))
+	must(d.demo.ClaimRecord(ctx, types.Claim{Scope: "payouts", Key: "payout-17", Owner: longOwner, LockMs: new(int64(1000))}))
 	for i := range 20 {
 		claim := types.Claim{Scope: "orders", Key: fmt.Sprint("order-", 3001+i)}
 		must(d.demo.ClaimRecord(ctx, claim))

@@ -161,7 +161,7 @@ func TestKubernetesLostVolumeWithRestarts(t *testing.T) {
 func (l *lab) awaitAttemptToJoin(pod string) {
 	l.t.Helper()
 	l.await(`state=$(kubectl get pod/`+pod+` --no-headers; kubectl logs `+pod+`)
-		grep -E ' 1/1 | Error | CrashLoopBackOff |never used again|another data directory' <<< "$state" && echo attempted`, "attempted")
+		grep -E ' 1/1 | Error | CrashLoopBackOff |id cannot be reused|another data directory' <<< "$state" && echo attempted`, "attempted")
 }
 
 func TestKubernetesMajorityLost(t *testing.T) {

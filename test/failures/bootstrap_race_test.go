@@ -98,7 +98,7 @@ func bootstrapFromCrowd(c *harness.Cluster, t *testing.T, surplus []*harness.Nod
 		bootstrapped = len(clusterIDs(c)) > 0
 		return bootstrapped || !slices.ContainsFunc(c.Nodes, func(n *harness.Node) bool {
 			_, report, err := n.Readyz()
-			return err != nil || !strings.Contains(report, " expected nodes are here: start only the expected number")
+			return err != nil || !strings.Contains(report, " expected nodes: start only the expected number")
 		})
 	}, c.LogTails)
 	if !bootstrapped {
@@ -117,7 +117,7 @@ func bootstrapFromCrowd(c *harness.Cluster, t *testing.T, surplus []*harness.Nod
 }
 
 // agreedWords name the initial voters on which a node has agreed, if others than those run now.
-var agreedWords = regexp.MustCompile(`it has agreed to \[([^]]*)\]: run just these`)
+var agreedWords = regexp.MustCompile(`it has already agreed to bootstrap with \[([^]]*)\]; run only these`)
 
 // bootstrapAsTold waits until the running nodes have bootstrapped a cluster. If a node has agreed on its initial voters before
 // others were stopped, it names them, and only these are run.
@@ -210,7 +210,7 @@ func testTwoClusters(t *testing.T) {
 	moved.Restart()
 	lost.Restart()
 	testcluster.Eventually(t, "the node logs which peer it rejected", func() bool {
-		return strings.Contains(lost.LogText(), "belongs to another cluster of the same name, "+other.ClusterID)
+		return strings.Contains(lost.LogText(), "belongs to another cluster with the same name, "+other.ClusterID)
 	}, ours.LogTails)
 	for _, c := range []struct {
 		*harness.Cluster

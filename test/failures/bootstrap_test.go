@@ -54,7 +54,7 @@ func testThreeAddresses(t *testing.T) {
 		n.Start()
 		if i < 2 {
 			_, gossipPort, _ := net.SplitHostPort(n.Ports.Gossip)
-			wantReason(t, n, "of 3 expected nodes are here; if the others run, open the gossip port "+gossipPort)
+			wantReason(t, n, "of 3 expected nodes; if the others are running, open the gossip port "+gossipPort)
 		}
 	}
 	for _, n := range c.Nodes {
@@ -77,7 +77,7 @@ func testAnotherName(t *testing.T) {
 		n.Start()
 	}
 	for _, n := range c.Nodes {
-		wantReason(t, n, "1 of 2 expected nodes are here")
+		wantReason(t, n, "found 1 of 2 expected nodes")
 		testcluster.Eventually(t, n.Name+" says in its log whom it refuses", func() bool {
 			return strings.Contains(n.LogText(), `belongs to cluster \"`)
 		}, c.LogTails)
@@ -90,7 +90,7 @@ func testAnotherNumber(t *testing.T) {
 		n.Start()
 	}
 	for i, n := range c.Nodes {
-		reason := []string{"expects 3 nodes, this one 2", "expects 2 nodes, this one 3"}[i]
+		reason := []string{"has --bootstrap-expect 3, but this node has 2", "has --bootstrap-expect 2, but this node has 3"}[i]
 		wantReason(t, n, reason)
 		if !strings.Contains(n.LogText(), reason) {
 			t.Errorf("the log of %s does not say: %s", n.Name, reason)

@@ -212,6 +212,6 @@ func TestBucketDrill(t *testing.T) {
 	store.process.Kill()
 	testcluster.Eventually(t, "doctor reports the failed upload", func() bool {
 		diagnosis, _ = harness.Command(t.Context(), n, "doctor")
-		return strings.Contains(diagnosis, "cannot keep its backups in the bucket")
+		return strings.Contains(diagnosis, "cannot store its backups in the bucket")
 	}, func() string { return diagnosis })
 }

@@ -379,7 +379,7 @@ func (f *diskFaults) hangLeader() time.Duration {
 	acknowledged := f.probe(others)
 	gap := acknowledged.Sub(frozen).Round(time.Millisecond)
 	testcluster.Eventually(f.t, hung.Name+" has said why it ends", func() bool {
-		return strings.Contains(hung.LogText(), "the disk hangs")
+		return strings.Contains(hung.LogText(), "the disk is not responding")
 	}, hung.LogTail)
 	thaw()
 	if !hung.Process.AwaitExit() {

@@ -74,7 +74,7 @@ func TestDeletionWaitsOnADiskThatOthersHaveFilled(t *testing.T) {
 	refusal := harness.UntilTold(func() harness.Answer {
 		return erase(harness.NewClient(c.Leader().URL(), harness.AdminToken).Following())
 	})
-	if refusal.Code != "storage_full" || !strings.Contains(string(refusal.Body), "repeat the erasure") {
+	if refusal.Code != "storage_full" || !strings.Contains(string(refusal.Body), "to erase events; free some space and try again") {
 		t.Errorf("an erasure of events gets %v", refusal)
 	}
 	kept.wantAll(t)

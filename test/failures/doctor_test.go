@@ -17,7 +17,7 @@ func awaitDoctor(t *testing.T, n *harness.Node, words string, want bool, args ..
 	var out string
 	testcluster.Eventually(t, "doctor on "+n.Name+" is right about: "+words, func() bool {
 		out, _ = harness.Command(t.Context(), n, append([]string{"doctor"}, args...)...) // it fails if it finds anything
-		return strings.Contains(out, "are fine") && strings.Contains(out, words) == want
+		return strings.Contains(out, "checks passed") && strings.Contains(out, words) == want
 	}, func() string { return out })
 }
 
@@ -56,7 +56,7 @@ func TestDoctorNamesUnusableFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	awaitDoctor(t, n, "node1 would not start again", true, trust)
+	awaitDoctor(t, n, "node1 would fail to restart", true, trust)
 	for name := range good {
 		awaitDoctor(t, n, n.SecretPath(name), true, trust)
 	}
@@ -66,7 +66,7 @@ func TestDoctorNamesUnusableFiles(t *testing.T) {
 	for name, content := range good {
 		n.ReplaceSecret(t, name, content)
 	}
-	awaitDoctor(t, n, "would not start again", false, trust)
+	awaitDoctor(t, n, "would fail to restart", false, trust)
 }
 
 func TestDoctorNamesTheNodeWithOtherSecrets(t *testing.T) {
@@ -88,13 +88,13 @@ func TestDoctorNamesTheNodeWithOtherSecrets(t *testing.T) {
 	}
 	for _, leader := range []*harness.Node{odd, asked} {
 		lead(leader)
-		const words = "The nodes differ in the admin token: one on node1 and node2; another on node3"
+		const words = "The nodes do not have the same admin token: one on node1 and node2; another on node3"
 		awaitDoctor(t, asked, words, true)
 		awaitDoctor(t, odd, words, true, asOdd)
 	}
 
 	odd.ReplaceSecret(t, "admin-token", []byte(harness.AdminToken))
-	awaitDoctor(t, odd, "The nodes differ", false)
+	awaitDoctor(t, odd, "The nodes do not have the same", false)
 
 	harness.RunBinary(t, "kek", "generate", "--add", "--out", kek)
 	for _, n := range c.Nodes[:2] {
@@ -102,7 +102,7 @@ func TestDoctorNamesTheNodeWithOtherSecrets(t *testing.T) {
 	}
 	id, _, _ := strings.Cut(string(harness.ReadFile(t, kek)), ":")
 	awaitDoctor(t, asked, id+": one on node1 and node2; none on node3", true)
-	if out, err := harness.Command(t.Context(), asked, "kek", "rewrap"); err == nil || !strings.Contains(out, "node3 lacks "+id) {
+	if out, err := harness.Command(t.Context(), asked, "kek", "rewrap"); err == nil || !strings.Contains(out, "node3 is missing "+id) {
 		t.Errorf("rewrap while node3 lacks the key: %v\n%s", err, out)
 	}
 	odd.Kill()
@@ -111,5 +111,5 @@ func TestDoctorNamesTheNodeWithOtherSecrets(t *testing.T) {
 	}
 	odd.ReplaceSecret(t, "kek", harness.ReadFile(t, kek))
 	odd.Restart()
-	awaitDoctor(t, odd, "The nodes differ", false)
+	awaitDoctor(t, odd, "The nodes do not have the same", false)
 }

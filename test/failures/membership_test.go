@@ -215,8 +215,8 @@ func TestMembership(t *testing.T) {
 func testInvitation(t *testing.T, c *harness.Cluster) {
 	t.Helper()
 	n := planNewcomer(c, "node5", nil)
-	wantReason(t, n, "this node is in no cluster")
-	mustVerb(c.Nodes[0], "node5 is a member", "join", n.Ports.Raft)
+	wantReason(t, n, "this node has not joined a cluster")
+	mustVerb(c.Nodes[0], "node5 joined as a", "join", n.Ports.Raft)
 	awaitVote(c, "node5")
 	awaitView(c, "5 of 5 voters are healthy, and the reader has no vote", func(v clusterView) bool {
 		m, _ := v.member("reader")
@@ -235,13 +235,13 @@ func testReader(t *testing.T, c *harness.Cluster, reader *harness.Node, key stri
 	testcluster.Eventually(t, "the non-voter has it", func() bool {
 		return harness.NewClient(reader.URL(), key).GetStale("reader", "k").State == "completed"
 	})
-	mustVerb(reader, "reader votes now", "promote", "reader")
+	mustVerb(reader, "reader is now a voter", "promote", "reader")
 	awaitVote(c, "reader")
 }
 
 func testTransfer(c *harness.Cluster, to *harness.Node) {
 	c.T.Helper()
-	mustVerb(c.Nodes[0], to.Name+" leads now", "transfer", to.Name)
+	mustVerb(c.Nodes[0], to.Name+" is now the leader", "transfer", to.Name)
 	testcluster.Eventually(c.T, to.Name+" leads", func() bool { return c.CurrentLeader() == to }, c.LogTails)
 }
 
@@ -255,7 +255,7 @@ func testRemoveFollower(t *testing.T, c *harness.Cluster, gone *harness.Node) {
 	mustVerb(c.Nodes[0], gone.Name+" was removed", "remove", gone.Name, "--yes")
 	watched.check()
 	out, code := runVerb(c.Nodes[0], "remove", gone.Name, "--yes")
-	if code != 5 || !strings.Contains(out, "was removed already") {
+	if code != 5 || !strings.Contains(out, "was already removed") {
 		t.Errorf("removing it again: exit code %d, %q", code, out)
 	}
 
@@ -270,7 +270,7 @@ func testRemoveFollower(t *testing.T, c *harness.Cluster, gone *harness.Node) {
 		t.Fatal(err)
 	}
 	gone.Start()
-	wantReason(t, gone, "its id is never used again")
+	wantReason(t, gone, "its id cannot be reused")
 	gone.Kill()
 }
 
@@ -315,7 +315,7 @@ func TestRemovalAtRisk(t *testing.T) {
 		t.Errorf("a removal that costs the quorum: %v", a)
 	}
 	out, code := runVerb(leader, "remove", gone.Name, "--yes")
-	if code != 5 || !strings.Contains(out, "nothing will be acknowledged") || !strings.Contains(out, "--force") {
+	if code != 5 || !strings.Contains(out, "writes will fail until") || !strings.Contains(out, "--force") {
 		t.Errorf("exit code %d, %q", code, out)
 	}
 	if v, err := viewFrom(leader); err != nil || v.Voters != 3 {
@@ -365,8 +365,8 @@ func TestLastVoterStays(t *testing.T) {
 	if a.Status != http.StatusConflict || a.Code != "quorum_at_risk" {
 		t.Errorf("got %v", a)
 	}
-	if out, code := runVerb(n, "leave", "--yes"); code != 5 || !strings.Contains(out, "let another node join first") {
+	if out, code := runVerb(n, "leave", "--yes"); code != 5 || !strings.Contains(out, "add another node first") {
 		t.Errorf("exit code %d, %q", code, out)
 	}
-	mustVerb(n, "1 of 1 voter healthy: it must not fail", "status")
+	mustVerb(n, "1 of 1 voter healthy: no fault tolerance", "status")
 }

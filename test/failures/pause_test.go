@@ -43,7 +43,7 @@ func TestPause(t *testing.T) {
 	close(done)
 	load.Wait()
 	n.WaitReady()
-	testcluster.Eventually(t, "the log tells of the pause", func() bool { return strings.Contains(n.LogText(), "gets too little processor time") })
+	testcluster.Eventually(t, "the log tells of the pause", func() bool { return strings.Contains(n.LogText(), "is starved of CPU time") })
 	a := harness.NewClient(n.URL(), key).Claim(harness.ClaimRequest{Scope: "pause", Key: "after"})
 	if a.Status != http.StatusOK || !a.Locked {
 		t.Errorf("after the pauses: %v", a.Answer)

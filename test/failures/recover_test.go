@@ -100,7 +100,7 @@ func TestRecover(t *testing.T) {
 	f.checkNoLeader(survivor)
 	stop()
 
-	if text, err := runRecover(survivor, "--yes"); err == nil || !strings.Contains(text, "another process uses") {
+	if text, err := runRecover(survivor, "--yes"); err == nil || !strings.Contains(text, "another process is using") {
 		t.Errorf("recover of a node that runs: %v\n%s", err, text)
 	}
 	survivor.Kill()
@@ -171,7 +171,7 @@ func (f *trial) refuseLost(survivor *harness.Node, name string) {
 	lost.Start()
 	defer lost.Kill()
 	testcluster.Eventually(f.t, lost.Name+" is told that its id is never used again", func() bool {
-		return strings.Contains(lost.LogText(), "never used again")
+		return strings.Contains(lost.LogText(), "id cannot be reused")
 	}, lost.LogTail)
 	if voters := survivor.Metric("syllecta_raft_voters"); voters != 3 {
 		f.t.Errorf("%v voters", voters)

@@ -91,18 +91,18 @@ func testRejectedPeers(t *testing.T, s *secureCluster, b *book) {
 	}{
 		{"plain TCP", nil, "first record does not look like a TLS handshake"},
 		{"no certificate", &tls.Config{}, "client didn't provide a certificate"},
-		{"no node", showing(certify(t, s.tls, identity{name: "node2"})), "is not that of a node"},
+		{"no node", showing(certify(t, s.tls, identity{name: "node2"})), "is not a node certificate"},
 		{"a user", showing(certify(t, s.tls, identity{name: "node2", uri: "syllecta://syllecta/user/node2"})),
-			"is not that of a node"},
+			"is not a node certificate"},
 		{"another use", showing(certify(t, s.tls, identity{name: "node2", uri: "syllecta://syllecta/node/node2",
 			uses: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}})), "is not valid for this end"},
 		{"another cluster", showing(certify(t, s.tls, identity{name: "node2", uri: "syllecta://other/node/node2"})),
-			`not of cluster \"syllecta\"`},
+			`not to cluster \"syllecta\"`},
 		{"another CA", showing(certify(t, foreign, identity{name: "node2", uri: "syllecta://syllecta/node/node2"})),
 			"is not signed by this cluster's CA"},
 		{"TLS 1.2", &tls.Config{Certificates: []tls.Certificate{*good}, MaxVersion: tls.VersionTLS12},
 			"client offered only unsupported versions"},
-		{"the name of another node", showing(good), "the certificate is that of node2, not of node3"},
+		{"the name of another node", showing(good), "the certificate belongs to node2, not node3"},
 	} {
 		since := len(target.LogText())
 		// Only who has a node's certificate is told anything, and then no more than that it may not come in.

@@ -20,7 +20,7 @@ func (s *secureCluster) rotate(t *testing.T, words string, step func(n *harness.
 
 const (
 	gossipKeysTaken  = `of="the gossip keys"`
-	certificateTaken = `of="the certificate of this node"`
+	certificateTaken = `of="the node certificate"`
 )
 
 // testGossipRotation replaces the key of gossip in the three steps of the manual, and restarts nobody.

@@ -23,7 +23,7 @@ import (
 
 const (
 	scrubDueMetric = "syllecta_scrub_due_timestamp_seconds"
-	scrubWaits     = "the scrub waits for a member"
+	scrubWaits     = "scrub is waiting for a member"
 )
 
 // TestErasedBytesLeaveTheDisk: one node runs throughout, one restarts between the erasure and its scrub, and one is down until the

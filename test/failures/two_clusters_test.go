@@ -18,7 +18,7 @@ import (
 func awaitRivals(t *testing.T, want bool, nodes ...*harness.Node) {
 	t.Helper()
 	for _, n := range nodes {
-		awaitDoctor(t, n, "Two clusters run", want)
+		awaitDoctor(t, n, "Two clusters are running", want)
 		testcluster.Eventually(t, "the metric of "+n.Name+" agrees", func() bool { return n.Metric("syllecta_rival_nodes") > 0 == want })
 	}
 }
@@ -136,7 +136,7 @@ func TestMinorityDoesNotCountAsServing(t *testing.T) {
 	c.WaitConverged()
 	successor.Kill()
 	late.Kill()
-	awaitDoctor(t, running, "No node has led", true)
+	awaitDoctor(t, running, "The cluster has had no leader", true)
 	surveyOf(successor, "--yes", "--abandon-living-members")
 	successor.Restart()
 	testcluster.Eventually(t, running.Name+" is superseded", func() bool {

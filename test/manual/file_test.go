@@ -52,7 +52,7 @@ func TestMachinesFile(t *testing.T) {
 		sudo nft 'add table inet wall; add chain inet wall out { type filter hook output priority 0; }'
 		sudo nft add rule inet wall out tcp flags == syn ip daddr . tcp dport != { 192.168.56.11 . 22 } reject`)
 	s.sh("node2", "echo 'AllowTcpForwarding no' > /etc/ssh/sshd_config.d/strict.conf; systemctl reload ssh")
-	s.contains(s.sh(operator, upWithPackage+threeLogins), "3 of 3 voters healthy", "no node makes scheduled backups")
+	s.contains(s.sh(operator, upWithPackage+threeLogins), "3 of 3 voters healthy", "scheduled backups are not configured")
 	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
 	stop := s.startTraffic()
 	state := func() string { return s.onEach(threeMachines, showProcess+showFiles) }
@@ -63,14 +63,14 @@ func TestMachinesFile(t *testing.T) {
 	s.sh(operator, `cp cluster.toml first.toml; echo short > tls/operator-token
 		printf 'public_url = "https://api.example"\noperator_token_file = "tls/operator-token"\n' >> cluster.toml`)
 	s.refuses(operator, upWithFile, "node3 has log_level = warn", "--overwrite")
-	s.refuses(operator, upWithFile+" --overwrite", "nothing was changed", "operator-token: it has 5 bytes")
+	s.refuses(operator, upWithFile+" --overwrite", "nothing was changed", "operator-token contains 5 bytes")
 	s.sh(operator, "openssl rand -hex 16 > tls/operator-token")
 	s.contains(s.sh(operator, upWithFile+" --overwrite --dry-run"), "node1, node2, node3: public_url: (not set) → https://api.example")
 	if after := state(); after != before {
 		t.Fatalf("before:\n%s\nafter:\n%s", before, after)
 	}
 
-	s.contains(s.sh(operator, upWithFile+" --overwrite"), "node3: log_level: warn → (not set)", "cluster.toml has revision 2")
+	s.contains(s.sh(operator, upWithFile+" --overwrite"), "node3: log_level: warn → (not set)", "saved cluster.toml with revision 2")
 	s.sh("node3", `test ! -s /etc/default/syllecta
 		curl -fsS --cacert /etc/syllecta/ca.pem --resolve api.example:4000:127.0.0.1 https://api.example:4000/v1/admin/status \
 			-H "Authorization: Bearer $(cat /etc/syllecta/operator-token)"`)
@@ -83,7 +83,7 @@ func TestMachinesFile(t *testing.T) {
 
 	// The check does not try ports, and the node may not open this one.
 	files := s.onEach(threeMachines, "cat "+siteSettings+" /etc/syllecta/cluster.toml")
-	s.refuses(operator, `echo 'redis_addr = "0.0.0.0:22"' >> cluster.toml; `+upWithFile, "does not start", "has its old settings again")
+	s.refuses(operator, `echo 'redis_addr = "0.0.0.0:22"' >> cluster.toml; `+upWithFile, "failed to start", "were rolled back")
 	if after := s.onEach(threeMachines, "systemctl --quiet is-active syllecta; cat "+siteSettings+" /etc/syllecta/cluster.toml"); after != files {
 		t.Fatalf("before:\n%s\nafter:\n%s", files, after)
 	}
@@ -102,7 +102,7 @@ func TestMachinesRotations(t *testing.T) {
 		{"kek", "node1 uses the new key", "kek"},
 		{"admin-token", "node1 has only the new key", "admin-token"},
 		{"ca", "node1 trusts the new CA", "ca.pem"},
-		{"ca --finish", "has its current certificates", "ca.pem"},
+		{"ca --finish", "has up-to-date certificates", "ca.pem"},
 	} {
 		s.interrupt("syllecta cluster rotate "+c.rotation, c.stopAt)
 		s.contains(s.sh(operator, upWithFile), "3 of 3 voters healthy")
@@ -128,7 +128,7 @@ func TestMachinesRotations(t *testing.T) {
 
 	// A copy of the directory that has got a cluster of its own takes nothing from this one.
 	s.refuses(operator, `mkdir drill; cp -a tls cluster.toml drill; cd drill; cp ../first/admin-token ../first/kek tls
-		echo 0123 > tls/cluster-id; `+upWithFile, "is of the cluster 0123")
+		echo 0123 > tls/cluster-id; `+upWithFile, "belongs to cluster 0123")
 	s.sh(operator, "cd drill; "+upWithFile+" "+threeLogins+"; cmp tls/admin-token ../first/admin-token; cmp tls/kek ../first/kek")
 }
 
@@ -156,7 +156,7 @@ func TestMachinesFileOfARelease(t *testing.T) {
 
 	raises := fmt.Sprint("raises the feature level from 7 to ", fsm.FeatureLevel)
 	s.contains(s.sh(operator, upWithPackage+"--dry-run"), raises)
-	s.refuses(operator, "echo 'max_feature_level = 7' >> cluster.toml; "+upWithPackage+threeLogins, "leave out the machines")
+	s.refuses(operator, "echo 'max_feature_level = 7' >> cluster.toml; "+upWithPackage+threeLogins, "run the command without host arguments")
 	s.sh(operator, upWithPackage+" 2>&1 | tee out; ! grep -E 'hunter2|raises' out")
 	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
 	s.sh("node1", `syllecta version | grep -F 0.11.0; syllecta cluster status --json | grep '"version":"0.11.0","featureLevel":7,"role"'`)
@@ -227,13 +227,13 @@ func TestMachinesFileFromTheStart(t *testing.T) {
 	// The first machine boots without its disk. It waits, and only the operator can have it replaced.
 	s.sh("node1", "systemctl stop syllecta; mv /var/lib/syllecta /srv/data; systemctl start --no-block syllecta")
 	s.await("node1", "systemctl show -P StatusText syllecta | grep 'check that its disk is mounted'")
-	s.refuses(operator, upWithFile, "lacks the data of the member node1", "--replace node1")
-	s.refuses(operator, upWithFile+" --bootstrap", "lacks the data of the member node1")
+	s.refuses(operator, upWithFile, "is missing the data of member node1", "--replace node1")
+	s.refuses(operator, upWithFile+" --bootstrap", "is missing the data of member node1")
 	s.sh("node1", "systemctl stop syllecta; rm -r /var/lib/syllecta; mv /srv/data /var/lib/syllecta")
 	s.contains(s.sh(operator, upWithFile), "node1 has started", "3 of 3 voters healthy")
 
 	s.contains(s.sh(operator, "sed -i '/^non_voter/d' cluster.toml; head -n -4 cluster.toml > less; mv less cluster.toml; "+upWithFile),
-		"node3 is not in cluster.toml, and stays a member", "3 of 3 voters healthy")
+		"node3 is not in cluster.toml, and remains a member", "3 of 3 voters healthy")
 	s.sh(operator, "cat >> cluster.toml <<'END'\n"+table("node3")+"END")
 	s.interrupt(upWithFile+" --overwrite --replace node3", "node3 was removed")
 	s.contains(s.sh(operator, upWithFile+" --overwrite --replace node3"), "node3b has joined", "3 of 3 voters healthy")
@@ -252,13 +252,13 @@ func TestMachinesFileAfterLosses(t *testing.T) {
 
 	s.onEach(threeMachines, `cp -a /etc/syllecta settings; mount -t tmpfs -o size=256k,mode=750,gid=syllecta small /etc/syllecta
 		cp -a settings/. /etc/syllecta; ! cp /dev/zero /etc/syllecta/filler`)
-	s.refuses(operator, `echo 'log_level = "warn"' >> cluster.toml; `+upWithFile, "cannot write "+siteSettings, "has its old settings again")
+	s.refuses(operator, `echo 'log_level = "warn"' >> cluster.toml; `+upWithFile, "cannot write "+siteSettings, "were rolled back")
 	s.onEach(threeMachines, "rm /etc/syllecta/filler; diff -r settings /etc/syllecta; systemctl is-active syllecta")
 
 	s.kill(threeMachines...)
 	s.onEach(threeMachines, "rm -r /srv/data")
 	s.sh(operator, "mv tls lost; cp -a lost tls; openssl rand -hex 16 > tls/admin-token")
-	s.refuses(operator, upWithFile+" --bootstrap", "node1 has another /etc/syllecta/admin-token")
+	s.refuses(operator, upWithFile+" --bootstrap", "node1 has a version of /etc/syllecta/admin-token")
 	s.contains(s.sh(operator, "rm -r tls cluster.toml; "+upWithFile+" --bootstrap "+threeLogins+"; cat cluster.toml"),
 		"3 of 3 voters healthy", `data_dir = "/srv/data"`)
 	s.sh(operator, `cmp tls/admin-token lost/admin-token; grep -Fxf tls/kek lost/kek`)

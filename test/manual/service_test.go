@@ -20,7 +20,7 @@ func TestMachinesService(t *testing.T) {
 	s.contains(s.sh("node1", `printf 'data_dir = "/srv/encrypted"\nhttp_advertise = "localhost:4000"\n' >> `+siteSettings+`
 		syllecta install ~admin/node1.tar; syllecta ready --wait 1m; test -s /srv/encrypted/node-id
 		syllecta install --json - < ~admin/node1.tar`), "Installed node1 at https://localhost:4000", `"changed":false`)
-	s.refuses("node1", "syllecta install ~admin/other.tar", "of another cluster")
+	s.refuses("node1", "syllecta install ~admin/other.tar", "belong to different clusters")
 	s.await("node1", "{ syllecta doctor || true; } | grep 'syllecta works'")
 	s.refuses(operator, "ssh node1 syllecta tenant list", "with sudo")
 
@@ -31,10 +31,10 @@ func TestMachinesService(t *testing.T) {
 	process := s.sh("node1", showProcess+"cp -a /etc/syllecta good")
 	for fault, text := range map[string]string{
 		"chown root:root /etc/syllecta/http.key":                                          "sudo chown syllecta /etc/syllecta/http.key",
-		"echo SYLLECTA_HTTP_ADDR=" + s.address("node9") + ":4000 > /etc/default/syllecta": "cannot listen at",
+		"echo SYLLECTA_HTTP_ADDR=" + s.address("node9") + ":4000 > /etc/default/syllecta": "cannot listen on",
 		"chown root:root " + siteSettings:                                                 "cannot read its settings",
 		"echo 'folowers = \"forward\"' >> " + siteSettings:                                `did you mean "followers"`,
-		"echo SYLLECTA_NODE_ID=other > /etc/default/syllecta":                             `and this is "other"`,
+		"echo SYLLECTA_NODE_ID=other > /etc/default/syllecta":                             `but this node is "other"`,
 		"echo SYLLECTA_DATA_DIR=/srv/new > /etc/default/syllecta":                         "cannot write to /srv/new",
 		"echo SYLLECTA_DATA_DIR=/home/x > /etc/default/syllecta":                          "hides /home",
 	} {

@@ -12,7 +12,7 @@ import (
 // These patterns match what differs between runs in the output of the pages: who leads, positions in the log, versions, and
 // random secrets with their last characters.
 var varyingInTasks = []string{
-	`leader|follower`, `node\d (leads now|has led for .*)`,
+	`node\d (is now the leader|has led for .*)`, `leader|follower`,
 	`\s\d+ +\d+ +\d+ .*%\) +\S+`, // the columns of cluster status from TERM to VERSION
 	`(index|entries:|version) \S+`, `^\d+  `, `-\d+\.snapshot`, `^\d{4}-\d\d:`,
 	`(whsec_|kek_|/backoffice/in/)\S+`, `key_\w+ +\w{4} `, `ends in \w{4}`,
@@ -29,7 +29,7 @@ func TestTasksOfACluster(t *testing.T) {
 
 	configureFromGit(s)
 	p := openTask(s, "monitor.md")
-	replaceIn(p, firstOf(s, `All \d+ checks are fine\.`, p.blocks[0].output), "…") // a busy machine can cause warnings about its disk
+	replaceIn(p, firstOf(s, `All \d+ checks passed\.`, p.blocks[0].output), "…") // a busy machine can cause warnings about its disk
 	p.run()
 	s.sh("node1", `grep -q 'alert: SyllectaDiskLow' syllecta-alerts.yml; grep -q '"panels"' syllecta-dashboard.json`)
 

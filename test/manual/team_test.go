@@ -56,12 +56,12 @@ func renewFromAFreshCheckout(s *site) {
 func editAFile(s *site) {
 	s.t.Helper()
 	const edit = "openssl rand -hex 16 > tls/operator-token; "
-	s.contains(s.sh(operator, asColleague+edit+upWithFile), "gets tls/operator-token")
+	s.contains(s.sh(operator, asColleague+edit+upWithFile), "receives tls/operator-token")
 	s.wantOnNodes("colleague/tls/operator-token", "operator-token", threeMachines...)
 
 	// The first operator has never had that version, with or without an edit of their own.
-	s.refuses(operator, upWithFile, "node1 has another /etc/syllecta/operator-token")
-	s.refuses(operator, edit+upWithFile, "node1 has another /etc/syllecta/operator-token")
+	s.refuses(operator, upWithFile, "node1 has a version of /etc/syllecta/operator-token")
+	s.refuses(operator, edit+upWithFile, "node1 has a version of /etc/syllecta/operator-token")
 	s.contains(s.sh(operator, "rm tls/operator-token; "+upWithFile), "Nothing was changed")
 }
 
@@ -90,9 +90,9 @@ func runTwiceAtOnce(s *site) {
 func finishAColleaguesRotation(s *site) {
 	s.t.Helper()
 	const finish = "syllecta cluster rotate ca --finish"
-	s.refuses(operator, asColleague+finish, "has begun no rotation")
+	s.refuses(operator, asColleague+finish, "no CA rotation has been started")
 	s.sh(operator, "syllecta cluster rotate ca; cp tls/ca.pem of-clients.pem")
-	s.refuses(operator, asColleague+finish, "nothing was changed: a rotation of the CA is under way, but tls/ca.key.next is missing")
+	s.refuses(operator, asColleague+finish, "nothing was changed: a CA rotation is in progress, but tls/ca.key.next is missing")
 	s.sh(operator, asColleague+"cp ../tls/ca.key.next tls; "+finish)
 	s.await(operator, "curl -fsS --cacert of-clients.pem https://node2:4000/readyz")
 }
@@ -204,7 +204,7 @@ func TestMachinesTeamRebuilds(t *testing.T) {
 	s.powerOff("node2", "node3")
 	s.add("node4", "node5")
 	s.sh(operator, asColleague+"sed -i 's/admin@node2/admin@node4/; s/admin@node3/admin@node5/' cluster.toml")
-	s.contains(s.sh(operator, rebuild+" --dry-run; cmp tls/ca.pem ../tls/ca.pem"), "gets certificates of a new CA")
+	s.contains(s.sh(operator, rebuild+" --dry-run; cmp tls/ca.pem ../tls/ca.pem"), "receives certificates from a new CA")
 	s.interrupt("("+rebuild+")", "every client needs the new tls/ca.pem")
 	s.contains(s.sh(operator, rebuild), "3 of 3 voters healthy")
 

@@ -55,11 +55,11 @@ const (
 func TestMachinesUpChecksFirst(t *testing.T) {
 	testcluster.Nightly(t)
 	s := newSite(t, threeMachines...)
-	s.refuses(operator, upWithPackage+"admin@node1 nobody@node2 admin@node9", "nobody@node2: ssh has failed", "admin@node9: ssh has failed")
-	s.refuses(operator, "syllecta cluster up "+threeLogins, "name its package with --package")
+	s.refuses(operator, upWithPackage+"admin@node1 nobody@node2 admin@node9", "nobody@node2: ssh failed", "admin@node9: ssh failed")
+	s.refuses(operator, "syllecta cluster up "+threeLogins, "specify a Debian package with --package")
 	s.refuses(operator, `mkdir -p other/DEBIAN; dpkg-deb -f syllecta.deb | sed 's/^Architecture:.*/Architecture: s390x/' > other/DEBIAN/control
 		dpkg-deb --build other; syllecta cluster up --package other.deb `+threeLogins, "the package is for s390x")
-	s.refuses(operator, upWithPackage+"admin@node1 admin@"+s.address("node1"), "named twice")
+	s.refuses(operator, upWithPackage+"admin@node1 admin@"+s.address("node1"), "listed twice")
 
 	s.sh("node1", "sed -i '/node2/d' /etc/hosts")
 	s.sh("node3", `nft 'add table inet wall; add chain inet wall in { type filter hook input priority 0; }'
@@ -114,12 +114,12 @@ func TestMachinesUpAgain(t *testing.T) {
 	}
 	before := state()
 	s.contains(s.sh(operator, upWithPackage+threeLogins), "Nothing was changed")
-	s.contains(s.sh(operator, "syllecta cluster up admin@node1 admin@node2"), "node3 was not named", "3 of 3 voters")
+	s.contains(s.sh(operator, "syllecta cluster up admin@node1 admin@node2"), "node3 was not listed", "3 of 3 voters")
 	s.refuses(operator, upWithPackage+"admin@node4", "none of these machines has a cluster")
 	s.refuses(operator, "syllecta tls init --dir other n=n; "+upWithPackage+"--dir other admin@node3 admin@node4",
 		"admin@node3 was set up for a cluster whose CA is not in other")
 	s.refuses(operator, upWithPackage+"--dir lost admin@node3 admin@node4", "only lost/ca.key can sign")
-	s.refuses(operator, upWithPackage+"admin@node1 node2=admin@node4", "give it a new id")
+	s.refuses(operator, upWithPackage+"admin@node1 node2=admin@node4", "give it a new ID")
 	if after := state(); after != before {
 		t.Fatalf("before:\n%s\nafter:\n%s", before, after)
 	}
@@ -138,7 +138,7 @@ func TestMachinesUpAgain(t *testing.T) {
 	const showVersion = "dpkg-query -W syllecta\n"
 	old := s.sh("node1", showVersion)
 	for range 2 {
-		s.refuses(operator, upgrade, "the node does not start")
+		s.refuses(operator, upgrade, "the node failed to start")
 		if versions := s.onEach(threeMachines, showVersion); strings.Count(versions, old) != 2 {
 			t.Fatalf("want one upgraded machine, got\n%s", versions)
 		}
@@ -183,7 +183,7 @@ func TestMachinesUpOnAPreparedMachine(t *testing.T) {
 
 	s.sh("node1", "systemctl stop syllecta; umount /srv/data")
 	s.refuses(operator, upWithPackage+machine, "mount the disks")
-	s.refuses(operator, "syllecta cluster bundle "+machine+"; ssh node1 sudo syllecta install - < tls/n1.tar", "does not start", "permission denied")
+	s.refuses(operator, "syllecta cluster bundle "+machine+"; ssh node1 sudo syllecta install - < tls/n1.tar", "failed to start", "permission denied")
 
 	s.sh("node1", "systemctl stop syllecta; mount --bind /srv/disk /srv/data; systemctl start syllecta; dpkg --force-confold -i ~admin/"+
 		s.download(releasedPackage, "node1"))

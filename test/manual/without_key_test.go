@@ -100,7 +100,7 @@ func TestMachinesDeadMachineWithoutKey(t *testing.T) {
 
 	message := s.rejection(upWithFile + " --replace node3" + withPackage)
 	message = s.sh(operator, asColleague+s.advised(message, "every client will need, with"))
-	s.contains(message, "leaves out node3", "Give tls/ca.pem to every client")
+	s.contains(message, "skips node3", "Give tls/ca.pem to every client")
 	s.wantResult() // with the old CA
 
 	message = s.rejection(s.advised(message, "and then run"))
@@ -125,7 +125,7 @@ func TestMachinesExpiredWithAMachineOff(t *testing.T) {
 
 	s.expireCertificates(threeMachines...)
 	s.powerOff("node3")
-	s.contains(s.rejection(pull+"syllecta cluster rotate ca"), "at once", "it left out node3")
+	s.contains(s.rejection(pull+"syllecta cluster rotate ca"), "at once", "it skipped node3")
 	s.sh(operator, asAdmin+"syllecta cluster status --ca-file colleague/tls/ca.pem | grep '^2 of 3 voters healthy'")
 
 	s.powerOn("node3")

@@ -213,7 +213,7 @@ var onceProcessCases = map[string]func(scripter){
 		s.exits(cmd, 0)
 	},
 	"its own key": func(s scripter) {
-		s.prints(`$once -- $once --key other -- $once --wait 1h -- true; echo $?`, "would wait for itself; give it another key\n125\n")
+		s.prints(`$once -- $once --key other -- $once --wait 1h -- true; echo $?`, "would wait for itself; use a different key\n125\n")
 		// A process that outlives the lock is a caller like any other.
 		s.write("later", `until [ -e go ] || [ ! -e later ]; do sleep 0.1; done; $once --wait 0s -- true; echo $? >code`)
 		s.prints(`$once -- sh -c 'sh later >/dev/null 2>&1 &'; echo $?`, "0\n")
@@ -226,10 +226,10 @@ var onceProcessCases = map[string]func(scripter){
 	},
 	"reconcile": func(s scripter) {
 		const bank = "--reconcile=echo asked >&2; if [ -e charged ]; then cat; echo receipt; else echo none; exit 119; fi"
-		s.run("true", 125, "--reconcile is empty", "--reconcile= ")
+		s.run("true", 125, "--reconcile must not be empty", "--reconcile= ")
 		s.run("exit 3", 3, "", "--reconcile=exit 0") // no earlier call has left a doubt
 		for _, failure := range []string{"false", "./missing", "if", "kill -9 $$"} {
-			s.run(": >charged", 125, "the doubt stays", "--reconcile="+failure)
+			s.run(": >charged", 125, "the outcome of the earlier attempt is still unknown", "--reconcile="+failure)
 		}
 		s.run("", 125, "the command was not run", "./missing")
 		if got := s.run("cat; : >charged; kill -9 $$", 137, "asked", bank, "--keep-failures", "--lease=5s"); got != "input\n" {

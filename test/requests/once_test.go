@@ -106,8 +106,8 @@ var onceCases = map[string]func(scripter){
 		for _, list := range []string{"0", "256", "7-6", "x", "1-99999999999999999999"} {
 			s.run("true", 125, "from 1 to 255", "--at-most-once", "--release-exit-codes="+list)
 		}
-		s.run("true", 125, "needs --reconcile or --at-most-once", "--release-exit-codes=")
-		s.run("true", 125, "--keep-failures saves every failure", "--at-most-once", "--keep-failures", "--release-exit-codes=6")
+		s.run("true", 125, "requires --reconcile or --at-most-once", "--release-exit-codes=")
+		s.run("true", 125, "must be empty with --keep-failures", "--at-most-once", "--keep-failures", "--release-exit-codes=6")
 	},
 	"long output": func(s scripter) {
 		for script, kept := range map[string]int{"seq 50000": 200_000, "head -c 99999 /dev/zero; echo end": 30_000} {

@@ -42,7 +42,7 @@ func TestWebhooksInASmallPlan(t *testing.T) {
 	c.Admin(http.MethodPatch, tenantPath+"/sources/"+source.ID, map[string]any{"callbackUrl": up.URL}, new(json.RawMessage))
 	for i := 0; ; i++ {
 		a := send("?source=down", fmt.Sprint("evt_", i))
-		if strings.Contains(string(a.Body), "use up its share") {
+		if strings.Contains(string(a.Body), "have reached its quota") {
 			break
 		} else if i == 100 {
 			t.Fatalf("the source that is down gets %s, want a refusal because of its share", a)

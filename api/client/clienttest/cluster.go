@@ -48,14 +48,14 @@ const (
 func (c *Cluster) Crash(point CrashPoint, action func()) {
 	c.t.Helper()
 	if point != BeforeWork && point != BeforeSave {
-		c.t.Fatal("clienttest: the point of a crash must be BeforeWork or BeforeSave")
+		c.t.Fatal("clienttest: the crash point must be BeforeWork or BeforeSave")
 	}
 	if c.server.swapCrash(point) != 0 {
-		c.t.Fatal("clienttest: another crash is waiting; simulate one at a time")
+		c.t.Fatal("clienttest: another crash is pending; simulate one at a time")
 	}
 	action()
 	if c.server.swapCrash(0) != 0 {
-		c.t.Fatal("clienttest: nothing crashed, because no holder reached the point")
+		c.t.Fatal("clienttest: nothing crashed, because no holder reached the crash point")
 	}
 }
 

@@ -104,7 +104,7 @@ func (s *server) serve(r *http.Request) (any, error) {
 	}
 	action, found := strings.CutPrefix(r.URL.Path, "/v1/record")
 	if !found || action == "s" {
-		return nil, problem(http.StatusNotFound, "not_found", "clienttest serves only the requests about one record")
+		return nil, problem(http.StatusNotFound, "not_found", "clienttest supports only single-record requests")
 	}
 
 	in, err := readFields(r)
@@ -146,7 +146,7 @@ func (s *server) serve(r *http.Request) (any, error) {
 func parseToken(text string, required bool) (token fsm.Token, err error) {
 	decoded, err := hex.DecodeString(text)
 	if err != nil {
-		return token, invalid("token is not one that a claim has returned")
+		return token, invalid("token is invalid; use the token that the claim returned")
 	}
 	if required && text == "" {
 		return token, problem(http.StatusBadRequest, "missing_field", "token is missing")
@@ -217,7 +217,7 @@ func (s *server) renew(id fsm.RecordID, token fsm.Token, in *fields) (any, error
 func (s *server) delete(id fsm.RecordID, in *fields) (any, error) {
 	state, _ := fsm.ParseState(in.IfState)
 	if in.IfState != "" && state == fsm.StateAbsent {
-		return nil, invalid("ifState is none of locked, lapsed, completed")
+		return nil, invalid("ifState must be one of locked, lapsed, completed")
 	}
 	result, err := s.apply(fsm.Delete{ID: id, IfState: state})
 	return types.Deleted{OK: true, Existed: result.Existed}, err
@@ -338,16 +338,16 @@ func (s *server) apply(cmd fsm.Command) (fsm.Result, error) {
 	}
 	switch results[0].Outcome {
 	case fsm.LockLost:
-		err = problem(http.StatusConflict, "lock_lost", "the token holds no lock on this record")
+		err = problem(http.StatusConflict, "lock_lost", "the token does not hold the lock on this record")
 	case fsm.AlreadyCompleted:
-		err = problem(http.StatusConflict, "already_completed", "the record is completed with another value")
+		err = problem(http.StatusConflict, "already_completed", "the record is already completed with a different result")
 	case fsm.Conflict:
 		err = problem(http.StatusConflict, "conflict", "the record is in another state")
 	case fsm.FingerprintMismatch:
 		err = &client.Error{Problem: types.Problem{
 			Status:      http.StatusUnprocessableEntity,
 			Code:        "fingerprint_mismatch",
-			Detail:      "the record belongs to a request with another fingerprint",
+			Detail:      "the record belongs to a request with a different fingerprint",
 			State:       results[0].State.String(),
 			Fingerprint: results[0].Fingerprint,
 		}}

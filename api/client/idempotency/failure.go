@@ -15,14 +15,14 @@ func isFailure(status int) bool {
 
 func (config *Config) checkReleaseStatuses() error {
 	if config.ReleaseStatuses != nil && !config.AtMostOnce {
-		return errors.New("idempotency: ReleaseStatuses needs AtMostOnce")
+		return errors.New("idempotency: ReleaseStatuses requires AtMostOnce")
 	}
 	for _, status := range config.ReleaseStatuses {
 		if !isFailure(status) || status > 599 {
-			return fmt.Errorf("idempotency: ReleaseStatuses has %d; each status must be 408, or 500 to 599", status)
+			return fmt.Errorf("idempotency: ReleaseStatuses contains %d; each status must be 408, or 500 to 599", status)
 		}
 		if config.KeepServerErrors && status != http.StatusRequestTimeout {
-			return fmt.Errorf("idempotency: ReleaseStatuses has %d, but KeepServerErrors saves every 5xx", status)
+			return fmt.Errorf("idempotency: ReleaseStatuses contains %d, but KeepServerErrors saves every 5xx", status)
 		}
 	}
 	return nil
@@ -53,7 +53,7 @@ func (m *middleware) warnOfGuess(ctx context.Context, status int) {
 		return
 	}
 	m.guessed.Do(func() {
-		m.Logger.WarnContext(ctx, "a failure has freed a protected key, so the work may take effect twice; "+
-			"name the statuses that prove that nothing happened with ReleaseStatuses, which may be empty", "status", status)
+		m.Logger.WarnContext(ctx, "released a protected key after a failure, so the work may run twice; "+
+			"set ReleaseStatuses to the statuses that guarantee that nothing happened, or to an empty list", "status", status)
 	})
 }

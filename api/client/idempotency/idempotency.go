@@ -97,7 +97,7 @@ func New(c *client.Client, config Config) (func(http.Handler) http.Handler, erro
 	case c == nil:
 		return nil, errors.New("idempotency: the client is nil")
 	case config.Scope == "" || len(config.Scope) > maxScopeBytes:
-		return nil, fmt.Errorf("idempotency: Scope must have 1 to %d bytes", maxScopeBytes)
+		return nil, fmt.Errorf("idempotency: Scope must be 1 to %d bytes long", maxScopeBytes)
 	case config.Principal == nil:
 		return nil, errors.New("idempotency: Principal is required, so that a saved response never reaches another customer")
 	case config.Lease != 0 && (config.Lease < time.Second || config.Lease > maxLease):
@@ -156,7 +156,7 @@ func (m *middleware) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	principal := m.Principal(r)
 	if principal == "" { // without a principal, all customers would share their keys
 		m.Logger.ErrorContext(r.Context(), "the principal is empty; authenticate before the idempotency middleware")
-		m.refuse(w, http.StatusInternalServerError, "the Idempotency-Key belongs to no customer; nothing was done")
+		m.refuse(w, http.StatusInternalServerError, "cannot identify the customer for this Idempotency-Key; the request was not processed")
 		return
 	}
 
@@ -265,7 +265,7 @@ func (m *middleware) claimFailed(w http.ResponseWriter, r *http.Request, v *visi
 	case errors.Is(err, client.ErrFingerprintMismatch):
 		m.refuse(w, http.StatusUnprocessableEntity, "this Idempotency-Key was used for another request; send a new key")
 	case errors.Is(err, client.ErrOutcomeUnknown) && !isOutage(err):
-		m.Logger.WarnContext(r.Context(), "a blocked key has refused a retry", "key", v.Key, "error", err)
+		m.Logger.WarnContext(r.Context(), "rejected a retry because the key is blocked", "key", v.Key, "error", err)
 		m.conflict(w, "outcome_unknown", time.Minute, "a request with this Idempotency-Key was interrupted, and its outcome is unknown")
 	case m.failsOpen(r.Context(), err):
 		m.Logger.WarnContext(r.Context(), "cannot claim the key; the handler runs unprotected", "key", v.Key, "error", err)
@@ -417,7 +417,7 @@ func (m *middleware) refuseBody(w http.ResponseWriter, err error) {
 	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
 		m.refuse(w, http.StatusRequestEntityTooLarge, fmt.Sprintf("the body is larger than %d bytes", large.Limit))
 	} else {
-		m.refuse(w, http.StatusBadRequest, "the body is incomplete; nothing was done")
+		m.refuse(w, http.StatusBadRequest, "the body is incomplete; the request was not processed")
 	}
 }
 

@@ -207,7 +207,7 @@ func decodeBody(format string, saved json.RawMessage) (body []byte, err error) {
 	case omitted:
 		return nil, nil
 	default:
-		return nil, fmt.Errorf("%s is %q, which this version does not know", formatHeader, format)
+		return nil, fmt.Errorf("%s is %q, which this version does not support", formatHeader, format)
 	}
 }
 

@@ -20,12 +20,12 @@ var (
 // parseKey reads the header Idempotency-Key. Its value is either a quoted string as in RFC 9651, or the key without quotes.
 func parseKey(lines []string) (string, error) {
 	if len(lines) != 1 {
-		return "", errors.New("this request needs exactly one header Idempotency-Key, such as a random UUID")
+		return "", errors.New("this request requires exactly one Idempotency-Key header, such as a random UUID")
 	}
 	key := lines[0]
 	if strings.HasPrefix(key, `"`) {
 		if !quoted.MatchString(key) {
-			return "", errors.New(`a quoted Idempotency-Key must end with its quote, and can escape only " and \`)
+			return "", errors.New(`a quoted Idempotency-Key must end with a closing quote, and can escape only " and \`)
 		}
 		key = unescape.Replace(key[1 : len(key)-1])
 	}

@@ -58,7 +58,7 @@ func showProfile(_ http.ResponseWriter, req *request) error {
 			fmt.Fprintln(out, profilesPath+"/"+name)
 		}
 	case !slices.Contains(profileNames, name):
-		err = problem.NotFound.New("there is no such profile; there are %s", strings.Join(profileNames, ", "))
+		err = problem.NotFound.New("unknown profile %s; use one of %s", problem.Quote(name), strings.Join(profileNames, ", "))
 	case name == cpuProfile:
 		err = req.profileCPU(out)
 	default:
@@ -71,7 +71,7 @@ func showProfile(_ http.ResponseWriter, req *request) error {
 // profileNow writes a profile that shows the current state, such as the heap profile.
 func (req *request) profileNow(name string, out io.Writer) (contentType string, err error) {
 	if req.HTTP().URL.Query().Has("seconds") {
-		return "", problem.InvalidField.New("only the CPU profile takes seconds; fetch this one twice, " +
+		return "", problem.InvalidField.New("seconds applies only to the CPU profile; fetch this profile twice, " +
 			"and compare with go tool pprof -base")
 	}
 	debug, err := req.profileParameter("debug", 0, 0, 2)
@@ -104,7 +104,7 @@ func (req *request) profileCPU(out io.Writer) error {
 	}
 	defer cancel()
 	if pprof.StartCPUProfile(out) != nil { // it fails only if another profile is running
-		return problem.Conflict.New("this node is taking another CPU profile")
+		return problem.Conflict.New("a CPU profile is already running on this node; try again when it has finished")
 	}
 	defer pprof.StopCPUProfile()
 	<-ctx.Done()

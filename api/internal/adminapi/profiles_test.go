@@ -35,7 +35,7 @@ func TestProfiles(t *testing.T) {
 	want("/", fakenode.AdminToken, 200, "/debug/pprof/heap\n")
 	want("/heap", fakenode.AdminToken, 200, gzip)
 	want("/goroutine?debug=1", fakenode.AdminToken, 200, "TestProfiles")
-	want("/cmdline", fakenode.AdminToken, 404, "there are allocs")
+	want("/cmdline", fakenode.AdminToken, 404, "use one of allocs")
 	for _, bad := range []string{"/profile?seconds=0", "/profile?seconds=121", "/profile?seconds=x", "/heap?seconds=1", "/heap?debug=3"} {
 		want(bad, fakenode.AdminToken, 400, "invalid_field")
 	}
@@ -43,7 +43,7 @@ func TestProfiles(t *testing.T) {
 	if pprof.StartCPUProfile(io.Discard) != nil {
 		t.Skip("the test itself is being profiled")
 	}
-	want("/profile", fakenode.AdminToken, 409, "another CPU profile")
+	want("/profile", fakenode.AdminToken, 409, "a CPU profile is already running")
 	pprof.StopCPUProfile()
 	n.Server.Drain() // ends the profile at once
 	want("/profile?seconds=120", fakenode.AdminToken, 200, gzip)

@@ -30,9 +30,10 @@ func setUp(ctx context.Context, req *request, in types.Setup) (*types.SetupResul
 	needsTenant := in.Plan == nil && in.Settings == nil && !in.DryRun
 	switch {
 	case in.Plan == nil && req.Node().Directory().DeletedTenant(in.Tenant) != nil:
-		return nil, problem.Conflict.New("tenant names one that is being deleted; the slug is free when that is done")
+		return nil, problem.Conflict.New("tenant %.64q is being deleted; its slug can be reused when the deletion has finished",
+			in.Tenant)
 	case needsTenant && t == nil:
-		return nil, problem.UnknownTenant.New("no tenant has that slug or id")
+		return nil, problem.UnknownTenant.New("no tenant has the slug or id %s", problem.Quote(in.Tenant))
 	case in.Source != nil || in.Destination != nil:
 		return req.api.Gateway.SetUp(ctx, req.Request, t, &in)
 	default:

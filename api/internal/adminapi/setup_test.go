@@ -60,12 +60,12 @@ func TestSetUp(t *testing.T) {
 		{source + `"callbackUrl":"https://b.example","headers":{"X-A":"HIDDEN2"}}`, "update callbackUrl"},
 		{source + `"callbackUrl":"https://b.example?token=HIDDEN"}`, "update callbackUrl"},
 		{source + `"callbackUrl":"https://b.example?token=HIDDEN2"}`, "update callbackUrl"},
-		{source + `"callbackUrl":"https://user:HIDDEN@b.example"}`, "has a user name or password"},
+		{source + `"callbackUrl":"https://user:HIDDEN@b.example"}`, "must not contain a user name or password"},
 		{source + `"callbackUrl":"https://b.example"}`, "update callbackUrl"},
 		{source + `"signingSecret":"SIGN2"}`, "update signingSecret"},
-		{source + `"signingSecret":"SIGN1"}`, "signingSecret was replaced before"},
+		{source + `"signingSecret":"SIGN1"}`, "signingSecret is still being rotated"},
 		{source + `"signingSecret":"SIGN1","overlapSeconds":0}`, "update signingSecret"},
-		{source + `"signingSecret":"whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}`, "signingSecret is not whsec_"},
+		{source + `"signingSecret":"whsec_AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA"}`, "signingSecret must be whsec_"},
 		{`"tenant":"shop","source":{"provider":"githob"}`, "did you mean github?"},
 		{`"tenant":"shop","destination":{"provider":"github","name":"crm"}`, "callbackUrl is missing"},
 		{`"tenant":"shop","destination":{"provider":"github","name":"crm","callbackUrl":"https://c.example?HIDDEN","signingSecret":"SIGN2"}`, "create callbackUrl signingSecret"},
@@ -105,7 +105,7 @@ func TestSetUp(t *testing.T) {
 		t.Fatalf("the supplied key does not work: %v", err)
 	}
 	apitest.Call(t, s, "DELETE", "/v1/admin/tenants/shop/keys/"+me.Key.ID, "", apitest.AsAdmin)
-	if w := apitest.Call(t, s, "POST", "/v1/admin/setup", `{"tenant":"shop","key":{"name":"a","secret":"`+key+`"}}`, apitest.AsAdmin); !strings.Contains(w.Body.String(), "was revoked") {
+	if w := apitest.Call(t, s, "POST", "/v1/admin/setup", `{"tenant":"shop","key":{"name":"a","secret":"`+key+`"}}`, apitest.AsAdmin); !strings.Contains(w.Body.String(), "belongs to the revoked key") {
 		t.Errorf("a revoked key: %s", w.Body)
 	}
 }

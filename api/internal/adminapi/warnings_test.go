@@ -36,10 +36,10 @@ func newTroubledNode(t *testing.T) *apitest.EventNode {
 
 const (
 	warnedSource = "error source_failing: stripe/default has delivered nothing for 14 min: the destination responded with status 503"
-	warnedFailed = "error events_failed: 1 event was given up at github/ci: the destination responded with status 500"
-	warnedLate   = "warning deliveries_late: stripe/default gets its events 14 min late"
-	warnedHeld   = "warning events_held: 1 event is held back"
-	warnedLapsed = "warning locks_lapsed: 3 locks ended without a result"
+	warnedFailed = "error events_failed: 1 event could not be delivered at github/ci: the destination responded with status 500"
+	warnedLate   = "warning deliveries_late: stripe/default is 14 min behind on deliveries"
+	warnedHeld   = "warning events_held: 1 event is on hold"
+	warnedLapsed = "warning locks_lapsed: 3 locks lapsed without a result"
 	warnedPlan   = "warning plan_nearly_used: 80 % of this month’s claims are used"
 )
 
@@ -74,7 +74,7 @@ func TestWarningsWithoutALeader(t *testing.T) {
 	n := newTroubledNode(t)
 	n.Server.Attach(apitest.ThreeNodes{Node: n.Node, Down: "n3"})
 	n.Follow(nil)
-	list := apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, "error no_leader: No node has led for 0 s: nothing can be written",
+	list := apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, "error no_leader: The cluster has had no leader for 0 s: nothing can be written",
 		"error node_down: n3 has been down for 4 min", warnedFailed, warnedHeld, warnedLapsed, warnedPlan)
 	if slices.Contains(list.Passed, "source_failing") || !slices.Contains(list.Passed, "clock_off") {
 		t.Errorf("passed %q", list.Passed)
@@ -86,7 +86,7 @@ func TestWarningsComeFromTheLeader(t *testing.T) {
 	p := apitest.NewPair(t, api.FollowersForward)
 	p.LeaderAPI.Attach(apitest.ThreeNodes{Node: p.Leader, Down: "n3"})
 	apitest.WantWarnings(t, p.FollowerAPI, "/v1/admin/warnings", apitest.AsAdmin, "error node_down: n3 has been down for 4 min",
-		"warning no_failure_tolerance: No node may fail now: 2 of 3 voters are healthy")
+		"warning no_failure_tolerance: The cluster cannot tolerate a node failure: 2 of 3 voters are healthy")
 }
 
 func TestWarningsOnPages(t *testing.T) {
@@ -97,7 +97,7 @@ func TestWarningsOnPages(t *testing.T) {
 	b := apitest.SignedIn(t, n.Server, n.Key)
 	w := b.Send("GET", overview, nil)
 	b.Want(w, 200, "Needs attention", "<b>stripe / default</b> has delivered nothing for 14 min: the destination responded with status 503", "1 event waiting", overview+"/sources/src_s",
-		"<b>3 locks</b> ended", "oldest 13 min", "<b>80 %</b>", `Records <span class="count" title="3 need attention">3 lapsed<`)
+		"<b>3 locks</b> lapsed", "oldest 13 min", "<b>80 %</b>", `Records <span class="count" title="3 need attention">3 lapsed<`)
 	if body := w.Body.String(); strings.Contains(body, "<b>n3") || strings.Contains(body, "nodes healthy") || strings.Contains(body, `class="strip"`) {
 		t.Errorf("a tenant sees nodes, or a warning twice: %s", body)
 	}

@@ -28,7 +28,7 @@ const (
 	maxKeptChains          = 64
 )
 
-var errManyCertificates = errors.New("too many certificates were asked for")
+var errManyCertificates = errors.New("too many certificate downloads")
 
 // Store fetches and caches chains of certificates. The content at a certificate's URL never changes, so a cached chain is
 // not fetched again. A chain is cached only after a webhook was successfully verified with it, so forged webhooks cannot push
@@ -98,7 +98,7 @@ func (c *Store) Keep(url string, chain []*x509.Certificate) {
 func (c *Store) download(url string) ([]*x509.Certificate, error) {
 	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, url, nil)
 	if err != nil {
-		return nil, fmt.Errorf("asking for a certificate: %w", err)
+		return nil, fmt.Errorf("requesting a certificate: %w", err)
 	}
 	resp, err := c.Client.Do(req)
 	if err != nil {
@@ -134,7 +134,7 @@ func parseChain(text []byte) (chain []*x509.Certificate, err error) {
 		chain = append(chain, certificate)
 	}
 	if len(chain) == 0 {
-		return nil, errors.New("there is no certificate in what was fetched")
+		return nil, errors.New("the downloaded file contains no certificate")
 	}
 	return chain, nil
 }

@@ -98,7 +98,7 @@ func TestCertificatesThatAreRefused(t *testing.T) {
 			http.Redirect(w, r, "https://127.0.0.1/", http.StatusFound)
 		},
 		"more than": func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, maxCertificateBytes+1)) },
-		"there is no certificate": func(w http.ResponseWriter, _ *http.Request) {
+		"contains no certificate": func(w http.ResponseWriter, _ *http.Request) {
 			pem.Encode(w, &pem.Block{Type: "PRIVATE KEY", Bytes: []byte("x")})
 		},
 		"reading a certificate": func(w http.ResponseWriter, _ *http.Request) {

@@ -45,7 +45,7 @@ func Parts(body []byte, ignored *IgnoredNames) (parts []Part, p *problem.Problem
 		case string(name) != "operations":
 			return notKnown
 		case parts != nil:
-			return problem.InvalidJSON.New("operations is given twice")
+			return problem.InvalidJSON.New("operations is specified twice")
 		}
 		isNull, p := d.elements("operations", MaxBatch, func(string) *problem.Problem {
 			part, p := d.part()

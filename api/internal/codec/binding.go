@@ -214,7 +214,7 @@ func (b *Binding) ReadQuery(raw string, to reflect.Value) *problem.Problem {
 			return nil
 		}
 		if slices.Contains(seen, name) {
-			return problem.InvalidField.New("%s is given twice", name)
+			return problem.InvalidField.New("%s is specified twice", name)
 		}
 		seen = append(seen, name)
 		return f.readText(value, to.FieldByIndex(f.index))
@@ -264,14 +264,15 @@ func (f *boundField) readText(text string, to reflect.Value) *problem.Problem {
 	case reflect.Bool:
 		yes, err := input.Bool(text)
 		if err != nil {
-			return problem.InvalidField.New("%s is neither true nor false", f.name)
+			return problem.InvalidField.New("%s must be true or false, not %s", f.name, problem.Quote(text))
 		}
 		to.SetBool(yes)
 		return nil
 	case reflect.Int64:
 		n, err := input.Whole(text)
 		if err != nil || n < f.minimum || n > f.maximum {
-			return problem.InvalidField.New("%s is not an integer between %d and %d", f.name, f.minimum, f.maximum)
+			return problem.InvalidField.New("%s must be an integer between %d and %d, not %s",
+				f.name, f.minimum, f.maximum, problem.Quote(text))
 		}
 		to.SetInt(n)
 		return nil
@@ -352,13 +353,13 @@ func readList[T comparable](f *boundField, d *decoder, name, element string, to 
 		case isNull:
 			return d.invalid(at, "is not "+element)
 		case isString && slices.Contains(*to, value):
-			return d.invalid(name, "has an element twice")
+			return d.invalid(name, "contains a duplicate element")
 		}
 		*to = append(*to, value)
 		return nil
 	})
 	if !isNull && p == nil && len(*to) < int(f.minItems) {
-		p = d.invalid(name, "is empty; leave it out instead")
+		p = d.invalid(name, "is empty; omit it instead")
 	}
 	return isNull, p
 }
@@ -437,12 +438,8 @@ func (f *boundField) textFault(s string) string {
 	switch {
 	case f.format != "":
 		return formats[f.format](s)
-	case len(f.enum) == 1 && s != f.enum[0]:
-		return "can only be " + f.enum[0]
-	case len(f.enum) == 2 && !slices.Contains(f.enum, s):
-		return "is neither " + strings.Join(f.enum, " nor ")
 	case f.enum != nil && !slices.Contains(f.enum, s):
-		return "is none of " + strings.Join(f.enum, ", ")
+		return f.enumFault(s)
 	case f.enum != nil, s == "" && f.minBytes == 0:
 		return ""
 	case f.minBytes == 0 && len(s) > int(f.maxBytes):
@@ -452,13 +449,25 @@ func (f *boundField) textFault(s string) string {
 	}
 }
 
+// enumFault returns the fault of a value that is not among the field's choices.
+func (f *boundField) enumFault(s string) string {
+	fault := "must be one of " + strings.Join(f.enum, ", ")
+	if len(f.enum) <= 2 {
+		fault = "must be " + strings.Join(f.enum, " or ")
+	}
+	if f.name == "key" { // users mistake hmac.key for the place of a provider's secret, which can be short
+		return fault
+	}
+	return fault + ", not " + problem.Quote(s)
+}
+
 // dateFault returns "" for a valid UTC day, and otherwise the fault.
 func dateFault(s string) string {
 	if fault := TextFault(s, len(time.DateOnly)); fault != "" {
 		return fault
 	}
 	if t, err := time.Parse(time.DateOnly, s); err != nil || t.Before(time.UnixMilli(0)) {
-		return "is not a day such as 2026-11-29"
+		return "must be a date such as 2026-11-29"
 	}
 	return ""
 }
@@ -466,7 +475,7 @@ func dateFault(s string) string {
 // dateOrTimeFault returns "" for a valid instant or UTC day, and otherwise the fault.
 func dateOrTimeFault(s string) string {
 	if _, ok := ParseDateOrTime(s, 0); !ok {
-		return "is neither an instant such as 2026-11-29T12:00:00Z nor a day such as 2026-11-29"
+		return "must be a time such as 2026-11-29T12:00:00Z or a date such as 2026-11-29"
 	}
 	return ""
 }
@@ -486,7 +495,7 @@ func ParseDateOrTime(s string, days int) (unixMs int64, ok bool) {
 // currencyFault returns "" for a currency code of three letters, and otherwise the fault.
 func currencyFault(s string) string {
 	if !currencyForm.MatchString(s) {
-		return "is not a code of three letters"
+		return "must be a three-letter code such as eur, not " + problem.Quote(s)
 	}
 	return ""
 }
@@ -502,7 +511,7 @@ func SlugFault(s string) string {
 		isLetter := 'a' <= c && c <= 'z'
 		isDigit := '0' <= c && c <= '9'
 		if !isLetter && !isDigit && c != '-' {
-			return "has a character that is not a-z, 0-9 or -"
+			return "may contain only a-z, 0-9 and -"
 		}
 	}
 	return ""
@@ -546,9 +555,9 @@ func urlFault(s string) string {
 	case !isHTTP || u.Hostname() == "":
 		return "is not an absolute URL such as https://shop.example/hooks"
 	case u.User != nil:
-		return "has a user name or password in it, which would be shown to everybody who may see the source"
+		return "must not contain a user name or password, because anyone who can view the source would see them"
 	case strings.Contains(s, "#"):
-		return "has a fragment, which is never sent"
+		return "must not contain a fragment (#), because fragments are never sent"
 	default:
 		return ""
 	}

@@ -38,15 +38,15 @@ func TestDecodeTenant(t *testing.T) {
 		t.Fatalf("nulls are not taken for absent: %+v, %+v", change, p)
 	}
 	for body, detail := range map[string]string{
-		`{"slug":"A"}`:   "slug has a character",
-		`{"slug":"a_b"}`: "slug has a character",
+		`{"slug":"A"}`:   "slug may contain only",
+		`{"slug":"a_b"}`: "slug may contain only",
 		`{"slug":""}`:    "slug is not 1 to 64",
 		`{"slug":"` + strings.Repeat("a", 65) + `"}`:  "slug is not 1 to 64",
 		`{"name":"` + strings.Repeat("n", 129) + `"}`: "name is longer than 128",
 		`{"name":"a\u0007"}`:                          "name contains a control",
 		`{"name":true}`:                               "name is not a string",
-		`{"monthlyClaims":-1}`:                        "monthlyClaims is not between",
-		`{"monthlyClaims":9007199254740992}`:          "monthlyClaims is not between",
+		`{"monthlyClaims":-1}`:                        "monthlyClaims must be between",
+		`{"monthlyClaims":9007199254740992}`:          "monthlyClaims must be between",
 	} {
 		if _, p := bindAs[types.NewTenant]([]byte(body)); p == nil || !strings.Contains(p.Detail, detail) {
 			t.Errorf("%s: got %+v, want %q", body, p, detail)
@@ -95,9 +95,9 @@ func TestBindingOfEmbeddedFields(t *testing.T) {
 	for body, detail := range map[string]string{
 		`{"providr":"x"}`:                 "`providr` is not a field of this request; did you mean `provider`?",
 		`{"source":""}`:                   "source is not 1 to 64",
-		`{"from":"1969-12-31"}`:           "from is neither an instant",
-		`{"from":"2026-11-29T25:00:00Z"}`: "from is not an instant",
-		`{"status":"cached"}`:             "status is none of delivery_failed, queued",
+		`{"from":"1969-12-31"}`:           "from must be a time",
+		`{"from":"2026-11-29T25:00:00Z"}`: "from is not a valid time",
+		`{"status":"cached"}`:             "status must be one of delivery_failed, queued",
 		`{"type":"` + strings.Repeat("x", fsm.MaxEventTypeBytes+1) + `"}`: "type is not 1 to 256",
 	} {
 		if _, p := bindAs[types.EventReplay]([]byte(body)); p == nil || !strings.HasPrefix(p.Detail, detail) {
@@ -123,8 +123,8 @@ func TestBindingOfOptionalParameters(t *testing.T) {
 func TestBindingOfSimulations(t *testing.T) {
 	t.Parallel()
 	for body, detail := range map[string]string{
-		`{"provider":"stripe","amount":1,"currency":"usd","finalStatus":"x"}`: "finalStatus is neither won nor lost",
-		`{"provider":"stripe","amount":1,"currency":"us1"}`:                   "currency is not a code of three letters",
+		`{"provider":"stripe","amount":1,"currency":"usd","finalStatus":"x"}`: `finalStatus must be won or lost, not "x"`,
+		`{"provider":"stripe","amount":1,"currency":"us1"}`:                   `currency must be a three-letter code such as eur, not "us1"`,
 		`{"provider":"stripe","amount":1}`:                                    "currency is missing",
 	} {
 		if _, p := bindAs[types.Simulation]([]byte(body)); p == nil || p.Detail != detail {
@@ -160,10 +160,10 @@ func TestBindingReadsListsAndObjects(t *testing.T) {
 	for _, r := range []refusal{
 		{"", `{"names":[]}`, problem.InvalidField, "names is empty"},
 		{"", `{"names":["a","b","c"]}`, problem.InvalidField, "names has more than 2 elements"},
-		{"", `{"names":["a","a"]}`, problem.InvalidField, "names has an element twice"},
+		{"", `{"names":["a","a"]}`, problem.InvalidField, "names contains a duplicate element"},
 		{"", `{"names":["abcd"]}`, problem.InvalidField, "names[0] is not 1 to 3 bytes long"},
 		{"", `{"names":["a",null]}`, problem.InvalidField, "names[1] is not a string"},
-		{"", `{"numbers":[1,0]}`, problem.InvalidField, "numbers[1] is not between 1 and 9"},
+		{"", `{"numbers":[1,0]}`, problem.InvalidField, "numbers[1] must be between 1 and 9"},
 		{"", `{"numbers":[null]}`, problem.InvalidField, "numbers[0] is not an integer"},
 		{"", `{"inner":[]}`, problem.InvalidField, "inner is not an object"},
 		{"", `{"inner":{}}`, problem.MissingField, "inner.must is missing"},
@@ -226,8 +226,8 @@ func TestRecordQuery(t *testing.T) {
 		t.Fatalf("got %+v, %+v", got, p)
 	}
 	for raw, detail := range map[string]string{
-		"scope=a&scope=b":                 "scope is given twice",
-		"scope=a&scope=a":                 "scope is given twice",
+		"scope=a&scope=b":                 "scope is specified twice",
+		"scope=a&scope=a":                 "scope is specified twice",
 		"scope=":                          "scope is not 1 to 128",
 		"key=%00":                         "key contains a control",
 		"key=%C2%85":                      "key contains a control",
@@ -235,7 +235,7 @@ func TestRecordQuery(t *testing.T) {
 		"key=%zz":                         "percent-encoded",
 		"key=%4":                          "percent-encoded",
 		"%zz=1":                           "percent-encoded",
-		"consistency=strong":              "consistency can only be stale",
+		"consistency=strong":              "consistency must be stale",
 		"consistency=":                    "consistency",
 		"key=" + strings.Repeat("k", 513): "key is not 1 to 512",
 	} {

@@ -6,6 +6,7 @@ package codec
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"strconv"
 	"strings"
@@ -74,7 +75,7 @@ func decodeAnyDepth(
 		return p
 	}
 	if _, err := d.json.ReadToken(); err != io.EOF {
-		return problem.InvalidJSON.New("there is something after the end of the object")
+		return problem.InvalidJSON.New("unexpected data after the end of the JSON object")
 	}
 	return d.unknownField
 }
@@ -283,7 +284,7 @@ func (d *decoder) integer(dst *int64, name string, low, high int64) *problem.Pro
 		}
 	}
 	if err != nil || n < low || n > high {
-		return d.invalid(name, "is not between "+strconv.FormatInt(low, 10)+" and "+strconv.FormatInt(high, 10))
+		return d.invalid(name, fmt.Sprintf("must be between %d and %d, not %.32s", low, high, string(raw)))
 	}
 	*dst = n
 	return nil

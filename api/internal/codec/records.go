@@ -131,7 +131,7 @@ func ValidLease(ms int64) bool {
 
 // LeaseFault is the error message for a lockMs that ValidLease refuses. The caller puts the name of the field in front of
 // it.
-var LeaseFault = "is neither 0 nor between " + strconv.Itoa(fsm.MinLeaseMs) + " and " + strconv.Itoa(fsm.MaxLeaseMs)
+var LeaseFault = "must be 0 or between " + strconv.Itoa(fsm.MinLeaseMs) + " and " + strconv.Itoa(fsm.MaxLeaseMs)
 
 // Completion decodes the body of a request that saves a result, and fills in c. c.Headers and c.Body are not copies: they
 // point into the parameter `body`.
@@ -184,7 +184,7 @@ var uncompletedStates = []string{"absent", "locked", "lapsed"}
 // returns "".
 func ifStateFault(s string) string {
 	if _, ok := input.Choice(s, uncompletedStates...); !ok {
-		return "is none of absent, locked, lapsed"
+		return "must be one of absent, locked, lapsed, not " + problem.Quote(s)
 	}
 	return ""
 }
@@ -209,7 +209,7 @@ func ParseToken(text string) (t fsm.Token) {
 // tokenFault returns "" if text is a well-formed lock token, and otherwise an error message.
 func tokenFault(text string) string {
 	if ParseToken(text).IsZero() {
-		return "is not a token as a claim returns it, 32 hexadecimal digits"
+		return "must be the 32 hexadecimal digits that the claim returned"
 	}
 	return ""
 }

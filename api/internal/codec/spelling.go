@@ -60,7 +60,7 @@ func (f *boundField) canonicalDate(text string) (value, fault string) {
 		return day.Format(time.DateOnly), ""
 	}
 	if f.format == "date" {
-		return "", "is not a day: " + err.Error()
+		return "", "is not a valid date: " + err.Error()
 	}
 
 	at, fault := readTime(text)
@@ -78,7 +78,7 @@ var lostPlus = regexp.MustCompile(`(T[\d:.]+) (\d\d:?\d\d)$`)
 func readTime(text string) (at time.Time, fault string) {
 	at, err := input.Time(lostPlus.ReplaceAllString(text, "$1+$2"), time.UTC, time.Now())
 	if err != nil {
-		return at, "is not an instant: " + err.Error()
+		return at, "is not a valid time: " + err.Error()
 	}
 	return at, ""
 }

@@ -206,14 +206,14 @@ func RefuseMisplaced(unknown, known []string, in reflect.Value, given func(name 
 // A request that asks for a dry run must change nothing, even if its route supports no dry run.
 const (
 	dryRunField = "dryRun"
-	noDryRun    = "it has no dry run, and nothing was changed"
+	noDryRun    = "this endpoint does not support dry runs, and nothing was changed"
 )
 
 // Only GET /v1/event-search accepts the parameter searchField. All other routes refuse it. If they ignored it, they would
 // list or change events whose payloads do not contain the text that the client asked for.
 const (
 	searchField = "payloadContains"
-	noSearch    = "only GET /v1/event-search looks into payloads, and nothing was changed"
+	noSearch    = "only GET /v1/event-search searches payloads, and nothing was changed"
 )
 
 func isDryRun(name string) bool {
@@ -272,7 +272,7 @@ func notAmong(known []string, path, name string) *problem.Problem {
 	if i := nearMiss(name, known); i >= 0 {
 		return unknownName("field", path, name, "did you mean `"+known[i]+"`?")
 	}
-	return unknownName("field", path, name, "it takes "+strings.Join(known, ", "))
+	return unknownName("field", path, name, "valid fields are "+strings.Join(known, ", "))
 }
 
 func unknownName(what, path, name, hint string) *problem.Problem {

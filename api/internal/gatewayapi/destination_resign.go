@@ -45,7 +45,7 @@ func (req *request) originOf(s *fsm.Source) *fsm.Source {
 func (req *request) checkURLToSign(s *fsm.Source) *problem.Problem {
 	adapter, _ := sourceToValidate(req.originOf(s)) // checkOptions reports the error
 	if s.CallbackURL == fsm.ListenerURL && webhook.SignsURL(adapter) {
-		return problem.InvalidField.New("resignSecret is not taken: %s signs the URL, which only the listener knows", s.Provider)
+		return problem.InvalidField.New("resignSecret is not supported: %s signs the URL, which only the listener knows", s.Provider)
 	}
 	return nil
 }
@@ -66,18 +66,18 @@ func (req *request) checkResignSecret(s *fsm.Source, given string, dryRun bool) 
 
 	switch err := webhook.CheckResign(adapter); {
 	case s.Provider == fsm.OwnProvider:
-		return "", problem.InvalidField.New("resignSecret is not taken: %s has no format of its own", s.Provider)
+		return "", problem.InvalidField.New("resignSecret is not supported: the provider %s has no signature format of its own", s.Provider)
 	case err != nil:
-		return "", problem.InvalidField.New("resignSecret is not taken: this source of %s %s", s.Provider, err)
+		return "", problem.InvalidField.New("resignSecret is not supported: this %s source %s", s.Provider, err)
 	case !origin.Raw && !mayChange:
-		return "", problem.InvalidField.New("resignSecret needs a source with raw, because only that delivers the provider's own body")
+		return "", problem.InvalidField.New("resignSecret requires a raw source, which delivers the provider's original body; set raw to true")
 	}
 	if p := req.checkURLToSign(s); p != nil {
 		return "", p
 	}
 
 	if webhook.ResignNeedsLevel10(adapter) {
-		if p := req.CheckLevel(fsm.Level10, "resignSecret for this source of "+s.Provider); p != nil {
+		if p := req.CheckLevel(fsm.Level10, "resignSecret for this "+s.Provider+" source"); p != nil {
 			return "", p
 		}
 	}

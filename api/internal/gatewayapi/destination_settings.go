@@ -34,7 +34,7 @@ func (req *request) checkDestination(in *types.SourceSettings) *problem.Problem 
 			return problem.InvalidField.New("eventTypes[%d] has a control character", i)
 		case strings.ContainsAny(pattern, ",|?^$\\"):
 			return problem.InvalidField.New("eventTypes[%d] looks like a list or a regular expression: "+
-				"give one pattern in each element, with * for any characters", i)
+				"specify one pattern per element, in which * matches any characters", i)
 		}
 	}
 	if p := checkRouting(in); p != nil {

@@ -55,7 +55,7 @@ func createDestination(ctx context.Context, req *request, in types.NewDestinatio
 	}
 	if parent.Provider == fsm.OwnProvider {
 		return nil, problem.Conflict.New(
-			"the source of %s has one destination, its callbackUrl; nothing was changed", fsm.OwnProvider)
+			"the %s source supports only one destination, its callbackUrl; nothing was changed", fsm.OwnProvider)
 	}
 
 	s := newDestination(parent, req.Node().Directory().Destinations(parent), in.Name)
@@ -101,11 +101,11 @@ func newDestination(parent *fsm.Source, existing []*fsm.Source, name string) *fs
 func newDestinationRefusal(s *fsm.Source, r *fsm.Result) *problem.Problem {
 	switch {
 	case r.Outcome == fsm.LimitReached && s.Temporary():
-		return problem.AtLimit(r.Limit, "the tenant's temporary destinations have reached their limit of %d", r.Limit)
+		return problem.AtLimit(r.Limit, "the tenant has reached its limit of %d temporary destinations", r.Limit)
 	case r.Outcome == fsm.Conflict:
-		return problem.Conflict.New("name: the source has a destination of that name already")
+		return problem.Conflict.New("name: the source already has a destination named %q", s.Destination)
 	case r.Outcome == fsm.LimitReached:
-		return problem.AtLimit(r.Limit, "the source's destinations have reached their limit of %d", r.Limit)
+		return problem.AtLimit(r.Limit, "the source has reached its limit of %d destinations", r.Limit)
 	default:
 		return sourceRefusal(r)
 	}
@@ -136,7 +136,7 @@ func deleteDestination(ctx context.Context, req *request, in types.DestinationRe
 	}
 	if s.Parent == "" {
 		return nil, problem.Conflict.New(
-			"the destination %s is part of its source: set its callbackUrl to \"\" instead; nothing was changed",
+			"the destination %s is built into its source and cannot be removed; set its callbackUrl to \"\" instead; nothing was changed",
 			fsm.DefaultDestination)
 	}
 	if s.Temporary() {
@@ -175,7 +175,7 @@ func (req *request) forceRemoval(ctx context.Context, s *fsm.Source) (*types.Don
 		if err != nil || refusal(&results[0]) != nil {
 			req.NoteCause(err)
 			return nil, problem.OutcomeUnknown.New(
-				"%d events of the destination are ignored, perhaps more; to remove it, repeat the request", ignored)
+				"at least %d of the destination's events were ignored; repeat the request to finish removing it", ignored)
 		}
 		req.NoteReceipt(receipt)
 		r = &results[0]
@@ -197,7 +197,7 @@ func rollDestinationSecret(ctx context.Context, req *request, in types.SigningSe
 // checkPut refuses a source with settings that its provider or the cluster's feature level does not support.
 func (req *request) checkPut(put *fsm.PutSource) *problem.Problem {
 	if put.Source.Provider == fsm.OwnProvider && len(put.Source.EventTypes) > 0 {
-		return problem.InvalidField.New("eventTypes are not taken: the source of %s gets all warnings", fsm.OwnProvider)
+		return problem.InvalidField.New("eventTypes is not supported: the %s source receives all warnings", fsm.OwnProvider)
 	}
 	if p := cmp.Or(req.checkRoutingOf(&put.Source), req.checkListenerDestination(&put.Source)); p != nil {
 		return p

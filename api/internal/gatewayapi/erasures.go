@@ -52,8 +52,8 @@ func eraseEvents(ctx context.Context, req *request, in types.EventErasure) (*typ
 func checkEventErasure(in *types.EventErasure) *problem.Problem {
 	filtered := in.EventFilter != (types.EventFilter{}) || in.Status != ""
 	if len(in.EventIDs) == 0 && !filtered {
-		return problem.MissingField.New(`give eventIds, or provider, source, destination, type, status, from or to; ` +
-			`to erase all events, give the type "*"; nothing was changed`)
+		return problem.MissingField.New(`specify eventIds, or provider, source, destination, type, status, from or to; ` +
+			`to erase all events, set type to "*"; nothing was changed`)
 	}
 	paged := in.Limit != 0 || in.Cursor != ""
 	if in.EventIDs != nil && (filtered || paged) {

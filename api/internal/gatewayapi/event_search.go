@@ -101,7 +101,7 @@ func searchQueryFrom(in *types.EventSearch) (fsm.EventQuery, error) {
 	before, hasPrefix := strings.CutPrefix(in.Cursor, searchCursorPrefix)
 	q.Before, err = strconv.ParseUint(before, 10, 64)
 	if !hasPrefix || err != nil || q.Before == 0 {
-		return q, problem.InvalidField.New("cursor is none that a search in payloads has returned")
+		return q, problem.InvalidField.New("cursor is invalid; use the nextCursor of an earlier payload search")
 	}
 	return q, nil
 }
@@ -154,7 +154,7 @@ func (s *payloadSearch) visit(e *fsm.Event) (decodedBytes int, more bool) {
 // event.
 func (s *payloadSearch) searchLarge(ctx context.Context) error {
 	if s.req.reserveToDecode(ctx, s.largePlain) != nil {
-		s.skip("the node had no memory for the large payload of " + s.large.ID.String())
+		s.skip("the node did not have enough memory for the large payload of " + s.large.ID.String())
 		return nil
 	}
 	return s.req.Node().InSearchTurn(ctx, s.tenant.ID, func() { s.search(s.large, s.largePlain) })
@@ -176,7 +176,7 @@ func (s *payloadSearch) search(e *fsm.Event, plain []byte) {
 	if s.found.Masked {
 		stored.Payload = redact.JSON(stored.Payload)
 		if string(stored.Payload) == `"`+redact.Redacted+`"` {
-			s.skip("the payload is masked as a whole, as is any that is not JSON")
+			s.skip("the payload is fully masked, like every payload that is not JSON")
 			return
 		}
 	}

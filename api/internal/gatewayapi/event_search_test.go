@@ -88,7 +88,7 @@ func TestSearchPayloads(t *testing.T) {
 		!p.SearchedBackTo.Equal(time.UnixMilli(n.Events["s1"].ReceivedAtMs)) {
 		t.Errorf("%+v", pages)
 	}
-	if _, pages := search(t, n, "a", "&provider=strip"); !strings.Contains(pages[0].Note, "there is no provider") {
+	if _, pages := search(t, n, "a", "&provider=strip"); !strings.Contains(pages[0].Note, "unknown provider") {
 		t.Errorf("%+v", pages)
 	}
 	for _, query := range []string{"", "payloadContains=", "payloadContains=a&cursor=7", "payloadContains=a&cursor=s.0", "payloadContains=a&from=2026-11-21&to=2026-11-19"} {

@@ -104,7 +104,7 @@ func (req *request) newSelectionWithCost(
 	if cursor != "" {
 		parts := selectionCursor.FindStringSubmatch(cursor)
 		if parts == nil {
-			return nil, problem.InvalidField.New("cursor is no nextCursor of an earlier response")
+			return nil, problem.InvalidField.New("cursor is invalid; use the nextCursor of an earlier response")
 		}
 		s.nonce = parts[1]
 		s.query.Before, _ = strconv.ParseUint(parts[2], 10, 64) // 19 digits always fit into a uint64
@@ -259,7 +259,7 @@ func (req *request) changeSelected(
 			if err != nil || results[0].Outcome != fsm.EventsChanged {
 				req.NoteCause(err)
 				return changed, nil, problem.OutcomeUnknown.New(
-					"%d of %d events are %s, perhaps more; for the rest, repeat the request", changed, len(s.events), verb)
+					"at least %d of %d events were %s; repeat the request for the rest", changed, len(s.events), verb)
 			}
 			req.NoteReceipt(receipt)
 			r = &results[0]
@@ -276,7 +276,7 @@ func (req *request) changeSelected(
 
 func selectionRefusal(r *fsm.Result) *problem.Problem {
 	if r.Outcome == fsm.NotFound {
-		return problem.NotFound.New("the destination was deleted meanwhile, or has lost its URL; nothing was changed")
+		return problem.NotFound.New("the destination was deleted, or its URL was removed, during the request; nothing was changed")
 	}
 	return eventRefusal(r)
 }

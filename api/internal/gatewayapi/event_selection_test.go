@@ -76,7 +76,7 @@ func TestReplayToDestinationStopsAtItsQuota(t *testing.T) {
 	g.Node.Apply(fsm.PutPlan{Plan: fsm.Plan{Name: "tight", MaxEvents: 6}})
 	g.Node.Apply(fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "tight"})
 	first := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"toDestination":"late"}`)
-	if first.Replayed != 2 || !first.QuotaFull || !strings.Contains(first.Note, "quota") {
+	if first.Replayed != 2 || !first.QuotaFull || !strings.Contains(first.Note, "full backlog") {
 		t.Fatalf("%+v", first)
 	}
 	for _, e := range g.Events() {
@@ -108,19 +108,19 @@ func TestIgnoreEvents(t *testing.T) {
 
 func TestSelectionsExplainThemselves(t *testing.T) {
 	t.Parallel()
-	const names = `no destination has the name \"lat\"; the destinations are: billing, default, late`
+	const names = `no destination is named \"lat\"; the destinations are: billing, default, late`
 	for _, c := range []struct {
 		method, target, body string
 		status               int
 		words                string
 	}{
 		{"GET", "/v1/events?type=charge.refunded", "", 200, `"type":"payment.refunded"`},
-		{"GET", "/v1/events?type=charge", "", 200, `has a type like \"charge\"`},
+		{"GET", "/v1/events?type=charge", "", 200, `has a type that matches \"charge\"`},
 		{"GET", "/v1/events?destination=lat", "", 200, names},
 		{"POST", "/v1/replays", `{"type":"ch*.refunded","status":"queued","dryRun":true}`, 200, `"matched":1`},
 		{"POST", "/v1/replays", `{"destination":"lat"}`, 200, names},
 		{"POST", "/v1/replays", `{"toDestination":"lat"}`, 404, names},
-		{"POST", "/v1/replays", `{"toDestination":"late","provider":"paddle"}`, 404, "no source of paddle"},
+		{"POST", "/v1/replays", `{"toDestination":"late","provider":"paddle"}`, 404, "no source for the provider paddle"},
 		{"POST", "/v1/replays", `{"cursor":"evt_1"}`, 400, "nextCursor"},
 		{"POST", "/v1/ignores", `{"destination":"lat"}`, 200, names},
 		{"POST", "/v1/ignores", `{}`, 400, "missing_field"},

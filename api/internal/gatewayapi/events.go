@@ -57,7 +57,7 @@ func (req *request) event(ctx context.Context) (*fsm.Tenant, *fsm.Event, error) 
 }
 
 func noSuchEvent() *problem.Problem {
-	return problem.NotFound.New("the tenant has no event of that id")
+	return problem.NotFound.New("the tenant has no event with that id")
 }
 
 // listEvents lists events, newest first. The response also includes counts by provider. Events of a temporary destination are
@@ -73,7 +73,7 @@ func listEvents(ctx context.Context, req *request, in types.EventQuery) (*types.
 	if in.Cursor != "" {
 		last, ok := fsm.ParseEventID(in.Cursor)
 		if !ok || last.Seq == 0 {
-			return nil, problem.InvalidField.New("cursor is none that a list of events has returned")
+			return nil, problem.InvalidField.New("cursor is invalid; use the nextCursor of an earlier event list")
 		}
 		q.Before = last.Seq
 	}
@@ -94,7 +94,7 @@ func listEvents(ctx context.Context, req *request, in types.EventQuery) (*types.
 	}
 	if in.Buckets > 0 {
 		if q.FromMs == 0 || !counted {
-			return nil, problem.InvalidField.New("buckets needs from, and counts that are not switched off")
+			return nil, problem.InvalidField.New("buckets requires from, and cannot be combined with counts=false")
 		}
 		untilMs := cmp.Or(q.ToMs, max(req.Date().UnixMilli(), q.FromMs+1))
 		q.Buckets = int(in.Buckets)
@@ -135,7 +135,7 @@ func (req *request) eventPage(ctx context.Context, q fsm.EventQuery, counted boo
 		}
 	}
 	if found.Partial {
-		page.Note = "too many ids begin with that text, so some were not searched; give more of the id"
+		page.Note = "too many ids begin with that text, so some were not searched; use a longer prefix"
 	} else if len(found.Events) == 0 {
 		page.Note = whyNoEvents(req.Node().Directory(), &q)
 	}
@@ -201,17 +201,17 @@ func eventRefusal(r *fsm.Result) *problem.Problem {
 	case fsm.NotFound:
 		return noSuchEvent()
 	default:
-		return problem.Internal.New("the command had an outcome that does not belong to it")
+		return problem.Internal.New("the command returned an unexpected outcome")
 	}
 }
 
 // changedMeanwhile is the explanation for a command that had no effect, although the event's state allowed the change when
 // the handler read the event.
-const changedMeanwhile = "the event has changed meanwhile: look at it again"
+const changedMeanwhile = "the event changed during the request; check its status"
 
 func whyNotIgnored(e *fsm.Event) string {
 	if e.Status.Settled() {
-		return "the event is " + e.Status.String() + " already"
+		return "the event is already " + e.Status.String()
 	}
 	return changedMeanwhile
 }
@@ -238,7 +238,7 @@ func (req *request) showPayload(
 	if webhook.IsOversize(plain) {
 		out.LargePayloadBytes = int64(webhook.DecodedSize(plain))
 		if !how.Large {
-			out.PayloadError = fmt.Sprintf("the payload has %.1f MiB; ask for it with large=true, or with syllecta events show --large",
+			out.PayloadError = fmt.Sprintf("the payload is %.1f MiB; request it with large=true, or with syllecta events show --large",
 				float64(out.LargePayloadBytes)/(1<<20))
 			return nil
 		}
@@ -292,7 +292,7 @@ func (req *request) showAnswers(out *types.Event, t *fsm.Tenant, e *fsm.Event) {
 			plain, err = key.Open(delivery.AnswerPurpose(e.ID), []byte(a.Answer))
 		}
 		if err != nil {
-			req.api.pipeline.Config().Logger.Error("cannot decrypt the answer of a destination",
+			req.api.pipeline.Config().Logger.Error("cannot decrypt a destination's response",
 				"requestId", req.ID(), "event", e.ID.String(), "error", err)
 		}
 		out.AttemptLog[i].Answer = string(plain)
@@ -303,16 +303,16 @@ func (req *request) showAnswers(out *types.Event, t *fsm.Tenant, e *fsm.Event) {
 func (req *request) decryptPayload(t *fsm.Tenant, e *fsm.Event) (plain []byte, fault string) {
 	source := originOf(e, req.Node().Directory())
 	if source == nil {
-		return nil, "the event's source was deleted, and with it what opens the payload"
+		return nil, "the event's source was deleted, so the payload can no longer be decrypted"
 	}
 	vault := req.api.Vault
 	key, err := vault.DataKey(t.PublicID, []byte(t.DataKey))
 	var missing *envelope.MissingKEKError
 	if errors.As(err, &missing) {
-		return nil, "this node does not have the key-encryption key " + missing.ID + " that opens the payload"
+		return nil, "this node does not have the key-encryption key " + missing.ID + " that decrypts the payload"
 	}
 	if _, hasKEK := vault.Current(); !hasKEK {
-		return nil, "this node does not have the key-encryption key that opens the payload"
+		return nil, "this node does not have the key-encryption key that decrypts the payload"
 	}
 	if err == nil {
 		plain, err = key.Open(purpose.Payload(source.OriginID()), e.Payload)
@@ -325,9 +325,9 @@ func (req *request) decryptPayload(t *fsm.Tenant, e *fsm.Event) (plain []byte, f
 
 // logUnreadablePayload logs why a payload cannot be decrypted or decoded. It returns a text for the client, without the details.
 func (req *request) logUnreadablePayload(e *fsm.Event, err error) string {
-	req.api.pipeline.Config().Logger.Error("the payload of an event cannot be opened",
+	req.api.pipeline.Config().Logger.Error("cannot read an event's payload",
 		"requestId", req.ID(), "event", e.ID.String(), "error", err)
-	return "the payload cannot be opened; the node's log tells more"
+	return "the payload cannot be read; see the node's log for details"
 }
 
 // originOf returns an event's destination, which is represented by a Source value. If the destination was deleted, it
@@ -374,7 +374,7 @@ func eventQueryFrom(f *types.EventFilter, status string) (fsm.EventQuery, error)
 	q.FromMs, _ = codec.ParseDateOrTime(f.From, 0)
 	q.ToMs, _ = codec.ParseDateOrTime(f.To, 1)
 	if f.To != "" && q.FromMs >= q.ToMs {
-		return q, problem.InvalidField.New("from is not before to")
+		return q, problem.InvalidField.New("from (%q) must be earlier than to (%q)", f.From, f.To)
 	}
 	return q, nil
 }

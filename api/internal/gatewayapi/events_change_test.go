@@ -85,12 +85,12 @@ func TestEventsThatDoNotChange(t *testing.T) {
 	before := apitest.ReadAudit(t, n.Server, "").Total
 	for _, who := range asWhom(n) {
 		for _, c := range []struct{ event, change, words string }{
-			{"s2", "replay", "the event is due already: the source's delivery tells what it waits for; nothing was changed"},
-			{"d1", "replay", "the event waits until its source is enabled; nothing was changed"},
-			{"i1", "replay", "the event's payload is not there any more"},
+			{"s2", "replay", "the event is already due for delivery; check the source's delivery status to see why it is waiting; nothing was changed"},
+			{"d1", "replay", "the event is held until its source is enabled; nothing was changed"},
+			{"i1", "replay", "the event's payload is no longer stored"},
 			{"x1", "replay", "the event's source was deleted"},
-			{"i1", "ignore", "the event is ignored already; nothing was changed"},
-			{"s1", "ignore", "the event is processed already"},
+			{"i1", "ignore", "the event is already ignored; nothing was changed"},
+			{"s1", "ignore", "the event is already processed"},
 		} {
 			doc := apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", who.path+"/events/"+n.Events[c.event].ID.String()+"/"+c.change, "", who.credentials), problem.Conflict)
 			wantContains(t, "problem of the "+c.change+" of "+c.event, doc, c.words)
@@ -120,7 +120,7 @@ func TestReplaysAreLimited(t *testing.T) {
 		w := apitest.Call(t, n.Server, "POST", target, `{}`, credentials)
 		wantEqual(t, "Retry-After of "+target, w.Header().Get("Retry-After"), "1")
 		doc := apitest.WantProblem(t, w, problem.RateLimited)
-		wantContains(t, "problem of "+target, doc, "10 times per second one by one, and once per second by a filter;")
+		wantContains(t, "problem of "+target, doc, "10 replay requests per second for single events, or 1 per second with a filter;")
 	}
 	apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", "/v1/admin/tenants/other/events/"+n.Foreign.ID.String()+"/replay", "", apitest.AsAdmin), problem.Conflict)
 	if w := apitest.Call(t, n.Server, "POST", "/v1/events/"+n.Events["g1"].ID.String()+"/ignore", "", apitest.AsTenant(n.Key)); w.Code != 200 {

@@ -38,8 +38,8 @@ func whyNoEvents(dir *fsm.Directory, q *fsm.EventQuery) string {
 	if q.Type == "" {
 		return ""
 	}
-	return fmt.Sprintf("no event that the other filters select has a type like %q; each name of a type counts, in the same case, "+
-		"and * stands for any characters", q.Type)
+	return fmt.Sprintf("no selected event has a type that matches %q; the pattern is case-sensitive, is compared with "+
+		"the normalized, provider and fine types, and can use * for any characters", q.Type)
 }
 
 // selectedDestinations returns the destinations of the sources that a query selects.
@@ -72,13 +72,13 @@ func whyNoDestination(dir *fsm.Directory, q *fsm.EventQuery, name string) string
 	if len(names) > maxNamedDestinations {
 		names = append(names[:maxNamedDestinations], "and more")
 	}
-	return fmt.Sprintf("no destination has the name %q; the destinations are: %s", name, cmp.Or(strings.Join(names, ", "), "none"))
+	return fmt.Sprintf("no destination is named %q; the destinations are: %s", name, cmp.Or(strings.Join(names, ", "), "none"))
 }
 
 // whyNoSource returns a note if the provider or the source of a query does not exist. Otherwise it returns "".
 func whyNoSource(dir *fsm.Directory, q *fsm.EventQuery) string {
 	if _, known := providerName(q.Provider); q.Provider != "" && !known {
-		return fmt.Sprintf("there is no provider %q; there are %s, %s",
+		return fmt.Sprintf("unknown provider %q; use one of %s, %s",
 			q.Provider, strings.Join(providerNames(), ", "), fsm.OwnProvider)
 	}
 	selectsAllSources := q.Provider == "" && q.Source == ""
@@ -90,7 +90,7 @@ func whyNoSource(dir *fsm.Directory, q *fsm.EventQuery) string {
 		note += fmt.Sprintf(" %q", q.Source)
 	}
 	if q.Provider != "" {
-		note += " of " + q.Provider
+		note += " for the provider " + q.Provider
 	}
 	return note
 }

@@ -27,15 +27,15 @@ func whyNotForgotten(e *fsm.Event, dir *fsm.Directory) string {
 	case e.Erased():
 		return "the event was erased, so its resends stay duplicates"
 	case e.Provider == fsm.OwnProvider:
-		return "the event is a warning of the cluster, which no provider sends again"
+		return "the event is a cluster warning, so no provider can resend it"
 	case dir.SourceByID(e.Source) == nil:
 		return "the event's destination was deleted"
 	case e.Status == fsm.EventQueued:
-		return "the event is still to be delivered: ignore it first"
+		return "the event is still waiting for delivery; ignore it first"
 	case !e.Forgettable():
-		return "the event was not delivered, and has its payload: replay it, or ignore it first"
+		return "the event was not delivered, and its payload is still stored; replay it, or ignore it first"
 	default:
-		return "the provider has sent the event again, and a later event has its id: forget that one"
+		return "the provider has already resent the event, so a later event has its id; forget that one instead"
 	}
 }
 

@@ -20,7 +20,7 @@ func newKeepingGateway(t *testing.T) *apitest.Gateway {
 func TestSourceWarnsWhenNothingMatches(t *testing.T) {
 	t.Parallel()
 	g := newKeepingGateway(t)
-	const keeps = "warning source_unmatched: stripe/default keeps 1 event for a replay: "
+	const keeps = "warning source_unmatched: stripe/default has 1 event awaiting replay: "
 	change := func(body string) {
 		g.Node.Advance(time.Second)
 		apitest.Ask[types.Source](t, g, "PATCH", fannedSource, body)
@@ -32,9 +32,9 @@ func TestSourceWarnsWhenNothingMatches(t *testing.T) {
 	}
 	change(`{"callbackUrl":""}`)
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "invoice.paid"))
-	warned("warning source_unmatched: stripe/default has no URL, and keeps 1 event for a replay")
+	warned("warning source_unmatched: stripe/default has no destination URL, and has 1 event awaiting replay")
 	change(`{"callbackUrl":"https://a.example","eventTypes":["invoices.*"]}`)
-	list := warned(keeps + `no destination takes any recent event, such as "invoice.paid"; correct the event types or filters`)
+	list := warned(keeps + `no destination matches any recent event, such as "invoice.paid"; correct the event types or filters`)
 	if !strings.HasSuffix(list.Warnings[0].Action, "syllecta events replay --status unmatched --provider stripe --source default") {
 		t.Errorf("the action is %q", list.Warnings[0].Action)
 	}
@@ -42,7 +42,7 @@ func TestSourceWarnsWhenNothingMatches(t *testing.T) {
 		t.Errorf("the source counts %d events", n)
 	}
 	change(`{"eventTypes":["invoice.*"]}`)
-	warned(keeps + `a destination takes "invoice.paid" by now`)
+	warned(keeps + `a destination now matches "invoice.paid"`)
 	if done := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"status":"unmatched"}`); done.Replayed != 1 {
 		t.Errorf("got %+v", done)
 	}
@@ -57,8 +57,8 @@ func TestSourceWarnsWhenItDropsEveryPayload(t *testing.T) {
 	g := newKeepingGateway(t)
 	raiseTo(g, fsm.Level7)
 	g.Node.Apply(fsm.UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: fsm.PayloadMetadataOnly})
-	const drops = "warning source_unmatched: stripe/default drops every recent payload under metadata_only: " +
-		"no destination takes the events; correct the event types or filters"
+	const drops = "warning source_unmatched: stripe/default has discarded all recent payloads under metadata_only, because " +
+		"no destination matches the events; correct the event types or filters"
 	for _, step := range []struct {
 		pattern, event string
 		want           []string
@@ -90,7 +90,7 @@ func TestForgetEvent(t *testing.T) {
 			t.Errorf("%s: %s", action, doc)
 		}
 	}
-	refused("/forget", "still to be delivered")
+	refused("/forget", "still waiting for delivery")
 	id, _ := fsm.ParseEventID(first)
 	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: id, Number: 1, Result: fsm.DeliverySucceeded, SetPayload: true})
 	refused("/replay", "syllecta events forget "+first)

@@ -202,7 +202,7 @@ func TestPayloadIsNotFormatted(t *testing.T) {
 func TestPayloadThatCannotBeOpened(t *testing.T) {
 	t.Parallel()
 	n, e := apitest.NewSealedNode(t, apitest.Sensitive)
-	if p := askPayload(t, n, n.Events["s2"], ""); p.PayloadError != "the payload cannot be opened; the node's log tells more" {
+	if p := askPayload(t, n, n.Events["s2"], ""); p.PayloadError != "the payload cannot be read; see the node's log for details" {
 		t.Errorf("a damaged one: %+v", p)
 	}
 	var log strings.Builder

@@ -171,7 +171,7 @@ func checkField(field string) error {
 	}
 	err := webhook.CheckPointer(field)
 	if err != nil && !strings.HasPrefix(field, "/") {
-		return fmt.Errorf("%w, nor a header such as header:X-Shopify-Shop-Domain", err)
+		return fmt.Errorf("%w, or a header such as header:X-Shopify-Shop-Domain", err)
 	}
 	return err
 }
@@ -193,9 +193,9 @@ func (req *request) checkRoutingOf(s *fsm.Source) *problem.Problem {
 	case s.Filter.ID == 0 && s.OrderBy == "":
 		return nil
 	case s.Provider == fsm.OwnProvider:
-		return problem.InvalidField.New("filter and orderBy are not taken: the source of %s gets all warnings", fsm.OwnProvider)
+		return problem.InvalidField.New("filter and orderBy are not supported: the %s source receives all warnings", fsm.OwnProvider)
 	case s.Provider == "braintree":
-		return problem.InvalidField.New("filter and orderBy are not taken: the payloads of braintree are XML; use eventTypes")
+		return problem.InvalidField.New("filter and orderBy are not supported: braintree payloads are XML; use eventTypes")
 	case !req.Node().Directory().HasLevel(fsm.Level6):
 		return problem.UpgradePending.New(
 			"filter and orderBy need feature level %d: upgrade all nodes first; nothing was changed", fsm.Level6)

@@ -69,10 +69,10 @@ func TestUnusableHeaderIsRefused(t *testing.T) {
 		{fsm.Level8, "PATCH", fannedSource, `{"orderBy":"header:X-Shop"}`, problem.UpgradePending, "level 9"},
 		{fsm.Level8, "PATCH", filteredBilling, `{"filter":{"header:X-Shop":["a"]}}`, problem.UpgradePending, "level 9"},
 		{fsm.Level8, "GET", "/v1/event-search?payloadContains=a&header=X-Shop", "", problem.UpgradePending, "level 9"},
-		{fsm.Level9, "PATCH", fannedSource, `{"orderBy":"header:"}`, problem.InvalidField, "names no header"},
+		{fsm.Level9, "PATCH", fannedSource, `{"orderBy":"header:"}`, problem.InvalidField, "must contain a valid header name"},
 		{fsm.Level9, "PATCH", fannedSource, `{"orderBy":"X-Shop"}`, problem.InvalidField, "header:X-"},
 		{fsm.Level9, "PATCH", filteredBilling, `{"filter":{"header:authorization":["a"]}}`, problem.InvalidField, "never stored"},
-		{fsm.Level9, "GET", "/v1/event-search?payloadContains=a&header=a+b", "", problem.InvalidField, "names no header"},
+		{fsm.Level9, "GET", "/v1/event-search?payloadContains=a&header=a+b", "", problem.InvalidField, "must contain a valid header name"},
 	} {
 		g := newFannedGateway(t)
 		raiseTo(g, c.level)

@@ -12,8 +12,8 @@ import (
 // counts them.
 func ignoreEvents(ctx context.Context, req *request, in types.EventIgnore) (*types.IgnoredEvents, error) {
 	if in.EventFilter == (types.EventFilter{}) && in.Status == "" {
-		return nil, problem.MissingField.New(`give provider, source, destination, type, status, from or to; ` +
-			`to ignore all undelivered events, give the type "*"; nothing was changed`)
+		return nil, problem.MissingField.New(`specify provider, source, destination, type, status, from or to; ` +
+			`to ignore all undelivered events, set type to "*"; nothing was changed`)
 	}
 	s, err := req.newSelection(ctx, &in.EventFilter, in.Status, in.Limit, in.Cursor)
 	if err != nil {

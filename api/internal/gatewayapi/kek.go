@@ -29,8 +29,8 @@ func rewrapDataKeys(ctx context.Context, req *request, _ struct{}) (*types.Rewra
 	}
 	current, ok := req.api.Vault.Current()
 	if !ok {
-		return nil, problem.NoKEK.New("this node has no key-encryption key: make one with syllecta kek generate, give it to every " +
-			"node and start them with --kek-file; nothing was changed")
+		return nil, problem.NoKEK.New("this node has no key-encryption key: create one with syllecta kek generate, copy it to every " +
+			"node, and start the nodes with --kek-file; nothing was changed")
 	}
 
 	out := &types.RewrappedKeys{KEK: current, UncheckedNodes: unchecked}

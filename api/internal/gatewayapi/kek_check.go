@@ -22,7 +22,7 @@ func checkKEKs(_ context.Context, req *request, in types.KEKCheck) (*types.KEKFi
 	for tenantID, text := range in.DataKeys {
 		wrapped, err := base64.StdEncoding.DecodeString(text)
 		if err != nil || !needs.add(req.api.Vault, tenantID, wrapped) {
-			return nil, problem.InvalidField.New("dataKeys has a value that is not the Base64 of an encrypted data key")
+			return nil, problem.InvalidField.New("dataKeys contains a value that is not a Base64-encoded encrypted data key")
 		}
 	}
 	return req.kekFit(needs), nil
@@ -73,7 +73,7 @@ func (req *request) kekFit(needs kekNeeds) *types.KEKFit {
 		case len(node.Lacks) > 0:
 			faults = append(faults, describeLackingNode(&node))
 		case !node.Known && len(needs) > 0:
-			faults = append(faults, n.ID+" has not said which keys it has")
+			faults = append(faults, n.ID+" has not reported its keys")
 			silent = append(silent, n.ID)
 		}
 	}
@@ -81,7 +81,7 @@ func (req *request) kekFit(needs kekNeeds) *types.KEKFit {
 		return fit
 	}
 
-	advice := "webhooks fail until the --kek-file of every node has what the backup needs"
+	advice := "webhooks will fail until every node's --kek-file contains the backup's keys"
 	if len(silent) == len(faults) { // no node is known to lack a key
 		advice = "check that the key is in the --kek-file of " + strings.Join(silent, " and ")
 	}
@@ -112,7 +112,7 @@ func describeLackingNode(node *types.NodeKEKs) string {
 	hasID := func(id string) bool { return slices.Contains(node.Has, id) }
 	switch {
 	case slices.ContainsFunc(node.Lacks, hasID):
-		return fmt.Sprintf("%s has %s, but another key under the same id", node.NodeID, strings.Join(node.Has, " and "))
+		return fmt.Sprintf("%s has %s, but it is a different key with the same id", node.NodeID, strings.Join(node.Has, " and "))
 	case len(node.Has) == 0:
 		return node.NodeID + " has no key"
 	default:

@@ -23,7 +23,7 @@ func TestKEKsOfABackup(t *testing.T) {
 		return id + ":" + base64.StdEncoding.EncodeToString([]byte(strings.Repeat(fill, 32)))
 	}
 	right, reported := vaultOf(t, key("old", "a")), func(ids ...string) cluster.KEKFacts { return cluster.KEKFacts{Reported: true, IDs: ids} }
-	const lacks = "lacks the key-encryption key for the webhooks of 1 tenant"
+	const lacks = "is missing the key-encryption key for the webhooks of 1 tenant"
 	for name, c := range map[string]struct {
 		own           *envelope.Vault
 		n2            cluster.KEKFacts
@@ -33,11 +33,11 @@ func TestKEKsOfABackup(t *testing.T) {
 		"right":        {right, reported("new", "old"), "", "", 0},
 		"wrong":        {vaultOf(t, key("new", "b")), reported("old"), "n1 has new;", "n1 " + lacks + ": it needs old, and has new", 1},
 		"none":         {envelope.NewVault(nil), reported("old"), "n1 has no key;", "n1 " + lacks + ": it needs old, and has none", 1},
-		"same id":      {vaultOf(t, key("old", "b")), reported("old"), "n1 has old, but another key under the same id;", "", 1},
-		"another node": {right, reported("new"), "n2 has new; webhooks fail", "n2 " + lacks + ": it needs old, and has new", 0},
-		"older node":   {right, cluster.KEKFacts{}, "n2 has not said which keys it has; check that the key is in the --kek-file of n2", "", 0},
+		"same id":      {vaultOf(t, key("old", "b")), reported("old"), "n1 has old, but it is a different key with the same id;", "", 1},
+		"another node": {right, reported("new"), "n2 has new; webhooks will fail", "n2 " + lacks + ": it needs old, and has new", 0},
+		"older node":   {right, cluster.KEKFacts{}, "n2 has not reported its keys; check that the key is in the --kek-file of n2", "", 0},
 		"wrong, and an older node": {vaultOf(t, key("new", "b")), cluster.KEKFacts{},
-			"n1 has new, n2 has not said which keys it has; webhooks fail", "n1 " + lacks, 1},
+			"n1 has new, n2 has not reported its keys; webhooks will fail", "n1 " + lacks, 1},
 	} {
 		n, _ := fakenode.New(t, "n1")
 		giveDataKey(t, n, right, 1)

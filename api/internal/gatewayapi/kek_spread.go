@@ -56,7 +56,7 @@ func kekFaults(nodes []cluster.NodeStatus, own []string) (faults, unchecked []st
 	for id := range currentIDs {
 		for node, ids := range idsByNode {
 			if !slices.Contains(ids, id) {
-				faults = append(faults, node+" lacks "+id)
+				faults = append(faults, node+" is missing "+id)
 			}
 		}
 		if len(faults) == 0 {

@@ -16,8 +16,8 @@ func TestKEKFaults(t *testing.T) {
 		{"new=1 old=2", "new=1 old=2"}: "[] []",
 		{"new=1 old=2", "old=2 new=1"}: "[] []",
 		{"new=1 old=2", "new=1"}:       "[] []",
-		{"new=1 old=2", "old=2"}:       "[n2 lacks new] []",
-		{"old=2", "new=1 old=2"}:       "[n1 lacks new] []",
+		{"new=1 old=2", "old=2"}:       "[n2 is missing new] []",
+		{"old=2", "new=1 old=2"}:       "[n1 is missing new] []",
 		{"new=1", "new=3"}:             "[new is another key on n2 new is one key on n1] []",
 		{"new=1", "down"}:              "[] [n2]",
 	} {

@@ -121,7 +121,7 @@ func TestRewrapOfLostKeys(t *testing.T) {
 	if a.Rewrapped != 1 || a.Remaining != 0 || len(a.Unreadable) != gatewayapi.MaxUnreadable || a.MoreUnreadable != 2 {
 		t.Fatalf("got %d, %d, %d and %d more", a.Rewrapped, a.Remaining, len(a.Unreadable), a.MoreUnreadable)
 	}
-	if u := a.Unreadable[0]; u.Tenant != "x0" || !strings.Contains(u.Detail, "lacks "+ids[2]) {
+	if u := a.Unreadable[0]; u.Tenant != "x0" || !strings.Contains(u.Detail, ids[2]+" is missing") {
 		t.Errorf("got %+v", u)
 	}
 }

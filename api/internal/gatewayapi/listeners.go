@@ -31,7 +31,7 @@ func newListenerSlots(p *pipeline.Server) *limiter.Shares {
 }
 
 func listenersNotAllowed() *problem.Problem {
-	return problem.Forbidden.New("listeners are not allowed on this cluster; an operator allows them with callback_allow_listeners")
+	return problem.Forbidden.New("listeners are not allowed on this cluster; an operator can enable them with callback_allow_listeners")
 }
 
 // listen polls for a listener's next delivery attempt. The destination's `callbackUrl` must be `listener`. The request reports the
@@ -51,7 +51,7 @@ func listen(ctx context.Context, req *request, in types.Listening) (*types.NextA
 	case hasSlot:
 		defer req.api.listenerSlots.Remove(tenant, 1)
 	case in.Response == nil:
-		return nil, problem.Busy.New("too many listeners of the tenant wait at this node")
+		return nil, problem.Busy.New("the tenant has too many listeners connected to this node")
 	}
 
 	// Unlike other requests, this one needs no linearizable read, because only the real leader's attempts can be recorded.
@@ -80,6 +80,7 @@ func listen(ctx context.Context, req *request, in types.Listening) (*types.NextA
 	case attempt != nil:
 		return &types.NextAttempt{Attempt: attempt, SharedWith: sharedWith}, req.reserveToSend(ctx, len(attempt.Body))
 	case ctx.Err() != nil:
+		req.NoteCause(ctx.Err()) // if the listener has left, the request is then counted as caller_gone
 		return nil, problem.Busy.New("the node is stopping")
 	}
 	return &types.NextAttempt{SharedWith: sharedWith}, nil
@@ -121,7 +122,7 @@ func (req *request) destinationOfListener(ctx context.Context) (*fsm.Source, err
 		}
 	}
 	if s.CallbackURL != fsm.ListenerURL {
-		return nil, problem.Conflict.New("the destination is not made for listeners: its callbackUrl is not %s", fsm.ListenerURL)
+		return nil, problem.Conflict.New("the destination does not accept listeners; its callbackUrl must be %q", fsm.ListenerURL)
 	}
 	return s, nil
 }
@@ -159,7 +160,7 @@ func (req *request) checkListenerDestination(s *fsm.Source) *problem.Problem {
 		return problem.InvalidField.New("a destination whose name begins with %s is temporary, so its callbackUrl must be %s",
 			fsm.TemporaryPrefix, fsm.ListenerURL)
 	case s.Temporary() && len(s.Filter.Fields) > 0:
-		return problem.InvalidField.New("a temporary destination takes no filter, because providers would wait for it; use eventTypes")
+		return problem.InvalidField.New("a temporary destination cannot have a filter, because filters delay the response to the provider; use eventTypes")
 	case len(s.ResignSecret) > 0:
 		return req.checkURLToSign(s)
 	}

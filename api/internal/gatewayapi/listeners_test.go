@@ -44,9 +44,9 @@ func TestRefusalOfListenersNamesTheSetting(t *testing.T) {
 func TestListenersAndURLsExcludeEachOther(t *testing.T) {
 	t.Parallel()
 	g := gatewayAtLevel9(t, nil)
-	wantRefusal(t, g, "POST", destinationsPath+"/default/listen", `{}`, problem.Conflict, "not made for listeners")
+	wantRefusal(t, g, "POST", destinationsPath+"/default/listen", `{}`, problem.Conflict, "does not accept listeners")
 	wantRefusal(t, g, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"https://a.example"}`, problem.InvalidField, "temporary")
-	wantRefusal(t, g, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"listener","filter":{"/a":["b"]}}`, problem.InvalidField, "no filter")
+	wantRefusal(t, g, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"listener","filter":{"/a":["b"]}}`, problem.InvalidField, "cannot have a filter")
 
 	for _, url := range []string{"listener", "https://a.example"} {
 		apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"headers":{"X-Api-Key":"secret"}}`)
@@ -94,7 +94,7 @@ func TestWaitingListenersAreBounded(t *testing.T) {
 func TestResignSecretIsChecked(t *testing.T) {
 	t.Parallel()
 	g := gatewayAtLevel9(t, nil)
-	wantRefusal(t, g, "PATCH", fannedSource, `{"resignSecret":"whsec_a"}`, problem.InvalidField, "needs a source with raw")
+	wantRefusal(t, g, "PATCH", fannedSource, `{"resignSecret":"whsec_a"}`, problem.InvalidField, "requires a raw source")
 	for provider, reason := range map[string]string{"braintree": "form field", "telegram": "signs nothing", "sendgrid": "private key"} {
 		body := `{"provider":"` + provider + `","raw":true,"resignSecret":"whsec_a"}`
 		wantRefusal(t, g, "POST", "/v1/sources", body, problem.InvalidField, reason)
@@ -136,7 +136,7 @@ func TestTemporaryDestinationIsLeftOutAndGoesWithItsSource(t *testing.T) {
 	apitest.Ask[types.Destination](t, g, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"listener"}`)
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "order.made"))
 
-	wantRefusal(t, g, "DELETE", fannedSource, "", problem.Conflict, "wait to be delivered")
+	wantRefusal(t, g, "DELETE", fannedSource, "", problem.Conflict, "undelivered event")
 	wantEqual(t, "events after the refusal", len(g.Events()), 2)
 	wantEqual(t, "ignored events", apitest.Ask[types.IgnoredEvents](t, g, "POST", "/v1/ignores", `{"provider":"stripe"}`).Matched, 1)
 	apitest.Ask[types.Done](t, g, "DELETE", fannedSource, "")

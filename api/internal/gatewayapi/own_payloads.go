@@ -38,7 +38,7 @@ func testDestination(ctx context.Context, req *request, in types.TestPayload) (*
 	case err != nil:
 		return nil, err
 	case to.Provider == fsm.OwnProvider:
-		return nil, problem.Conflict.New("the source of %s receives no webhooks; nothing was sent", to.Provider)
+		return nil, problem.Conflict.New("the %s source does not receive webhooks; nothing was sent", to.Provider)
 	case to.CallbackURL == "":
 		return nil, problem.Conflict.New("the destination has no callbackUrl; nothing was sent")
 	}
@@ -57,7 +57,7 @@ func testDestination(ctx context.Context, req *request, in types.TestPayload) (*
 	adapter, _ := sourceToValidate(source) // the options were checked before they were stored
 	request, event, err := webhook.ReadTestPayload(adapter, body, ownPayloadPrefix+req.ID(), in.Type, req.Date())
 	if err != nil {
-		return nil, problem.InvalidField.New("body is no webhook of %s: %s", source.Provider, adapterErrorText(err))
+		return nil, problem.InvalidField.New("body is not a valid %s webhook: %s", source.Provider, adapterErrorText(err))
 	}
 	if err := req.auditTest(ctx, to, &event); err != nil {
 		return nil, err

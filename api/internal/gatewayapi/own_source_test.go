@@ -16,9 +16,9 @@ func TestOwnSource(t *testing.T) {
 	n, key := fakenode.New(t, "n1")
 	s := apitest.NewSourceServer(t, n)
 	for body, words := range map[string]string{
-		`{"provider":"syllecta","secrets":["0123456789abcdef"]}`:           "secrets are not taken",
-		`{"provider":"syllecta","name":"other"}`:                           "name: the source of syllecta is called default",
-		`{"provider":"syllecta","options":{"toleranceSeconds":9}}`:         "options are not taken",
+		`{"provider":"syllecta","secrets":["0123456789abcdef"]}`:           "secrets are not supported",
+		`{"provider":"syllecta","name":"other"}`:                           "name: the syllecta source must be named default",
+		`{"provider":"syllecta","options":{"toleranceSeconds":9}}`:         "options are not supported",
 		`{"provider":"syllecta","callbackUrl":"ftp://shop.example/hooks"}`: "callbackUrl",
 	} {
 		if doc := apitest.WantProblem(t, apitest.Call(t, s, "POST", apitest.SourcesPath, body, apitest.AsTenant(key)), problem.InvalidField); !strings.Contains(doc, words) {

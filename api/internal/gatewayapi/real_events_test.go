@@ -48,7 +48,7 @@ func TestEventsOnARealNode(t *testing.T) {
 		{"GET", one, "", c.Key, 200, `"latencyMs":3,"statusCode":500}]`},
 		{"POST", "/v1/replays", `{"dryRun":true}`, c.Key, 200, `"matched":1,"replayed":0,"dryRun":true}`},
 		{"POST", "/v1/admin/tenants/acme/replays", `{}`, fakenode.AdminToken, 200, `"matched":1,"replayed":1,"dryRun":false}`},
-		{"POST", one + "/replay", "", c.Key, 409, "due already"},
+		{"POST", one + "/replay", "", c.Key, 409, "already due"},
 		{"POST", one + "/ignore", "", c.Key, 200, `"changed":1`},
 		{"GET", "/v1/admin/tenants/acme/events?status=ignored", "", fakenode.AdminToken, 200, `"id":"evt_1"`},
 		{"GET", "/v1/events/" + absentEvent, "", c.Key, 404, `"code":"not_found"`},

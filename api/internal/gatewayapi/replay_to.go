@@ -106,8 +106,8 @@ func (s *selection) stoppedReplay(dir *fsm.Directory, to *fsm.Source, out *types
 	out.More = true
 	out.NextCursor = s.cursorAt(&s.query)
 	out.QuotaFull = true
-	out.Note = fmt.Sprintf("the destination %q of %s/%s has used up its quota; "+
-		"continue when it has delivered some events, or the plan allows more", to.DestinationName(), to.Provider, to.Name)
+	out.Note = fmt.Sprintf("the destination %q of %s/%s has a full backlog; "+
+		"continue after some of its events are delivered, or raise the plan's limit", to.DestinationName(), to.Provider, to.Name)
 	return out
 }
 

@@ -19,8 +19,8 @@ const (
 	singleReplayCost      = 1  // the tokens for a request about one event
 	filterReplayCost      = 10 // the tokens for a request about all events that a filter selects
 
-	replayLimitText = "a tenant's events are replayed at most 10 times per second one by one, and once per second by a filter; " +
-		"ignoring by a filter counts as that, and erasing counts as replaying"
+	replayLimitText = "a tenant can send up to 10 replay requests per second for single events, or 1 per second with a filter; " +
+		"ignoring by filter and erasing count against the same limit"
 )
 
 func (req *request) takeReplayTokens(t *fsm.Tenant, cost int) error {
@@ -51,7 +51,7 @@ func replayEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedE
 	}
 	changed, err := req.changeEvent(ctx, cmd, func() string {
 		if e.Unmatched() && cmd.Filters != req.filterVersionOf(t.ID) {
-			return "a filter has changed meanwhile: repeat the request"
+			return "a filter changed during the request; try again"
 		}
 		return whyNotReplayed(e, req.Node().Directory(), cmd.Refused[e.ID])
 	})
@@ -87,23 +87,23 @@ func whyNotReplayed(e *fsm.Event, dir *fsm.Directory, refused []fsm.FilterID) st
 	case dir.SourceByID(e.Source) == nil:
 		return "the event's source was deleted, so there is no destination"
 	case e.StatusIn(dir) == fsm.EventQueued:
-		return "the event is due already: the source's delivery tells what it waits for"
+		return "the event is already due for delivery; check the source's delivery status to see why it is waiting"
 	case e.Status == fsm.EventQueued && dir.DeliveriesHeld:
-		return "the event waits: all deliveries are held until an operator releases them"
+		return "the event is waiting: all deliveries are held until an operator releases them"
 	case e.Status == fsm.EventQueued:
 		if e.Destination != "" {
-			return "the event waits until its destination is enabled"
+			return "the event is held until its destination is enabled"
 		}
-		return "the event waits until its source is enabled"
+		return "the event is held until its source is enabled"
 	case !hasPayload(e):
-		return "the event's payload is not there any more, so it cannot be delivered again" +
+		return "the event's payload is no longer stored, so it cannot be delivered again" +
 			payloadPolicyHint(e, dir) + resendHint(e, dir)
 	case !hasTaker(e, dir, nil):
-		return "no destination takes the event's type: give one a callbackUrl and eventTypes that match first"
+		return "no destination matches the event's type; first configure one with a callbackUrl and matching eventTypes"
 	case !hasTaker(e, dir, refused):
-		return "each destination that takes the event's type has a filter that refuses its payload: change a filter first"
+		return "every destination that matches the event's type has a filter that excludes its payload; change a filter first"
 	case e.Unmatched():
-		return "the destinations that take the event have it already, or the tenant has no room for it"
+		return "the matching destinations already have the event, or the tenant's backlog is full"
 	default:
 		return changedMeanwhile
 	}

@@ -92,7 +92,7 @@ func TestReplayBreaksOff(t *testing.T) {
 		fail(n, n.Directory().Source(1, "src_s"), 600)
 		n.Failure = []error{nil, nil, nil, nil, err} // catching up, two listings and the first command succeed
 		doc := apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", "/v1/replays", `{"type":"failing"}`, apitest.AsTenant(n.Key)), problem.OutcomeUnknown)
-		wantContains(t, fmt.Sprintf("problem after %q", err), doc, "500 of 600 events are replayed, perhaps more")
+		wantContains(t, fmt.Sprintf("problem after %q", err), doc, "at least 500 of 600 events were replayed")
 		apitest.WantBody(t, apitest.Call(t, n.Server, "POST", "/v1/replays", `{"type":"failing"}`, apitest.AsTenant(n.Key)), 200,
 			`{"ok":true,"matched":100,"replayed":100,"dryRun":false}`)
 	}

@@ -105,9 +105,9 @@ func (req *request) setUpDestination(
 	case p != nil:
 		return nil, p
 	case in.Name == fsm.DefaultDestination:
-		return nil, problem.InvalidField.New("name: the destination %s is part of its source, so give its settings there", in.Name)
+		return nil, problem.InvalidField.New("name: the destination %s is built into its source, so configure it on the source", in.Name)
 	case parent.Provider == fsm.OwnProvider:
-		return nil, problem.Conflict.New("the source of %s has one destination, its callbackUrl", fsm.OwnProvider)
+		return nil, problem.Conflict.New("the %s source supports only one destination, its callbackUrl", fsm.OwnProvider)
 	}
 
 	// In a dry run, the source may not exist yet. The blank source then stands in for it.
@@ -117,7 +117,7 @@ func (req *request) setUpDestination(
 		parent = dir.SourceNamed(t.ID, parent.Provider, parent.Name)
 		all = dir.Destinations(parent)
 	} else if !dryRun {
-		return nil, problem.NotFound.New("the tenant has no source of that provider and name")
+		return nil, problem.NotFound.New("the tenant has no source %s/%s", parent.Provider, parent.Name)
 	}
 
 	defaults := newDestination(parent, all, in.Name)
@@ -150,9 +150,10 @@ func blankSource(provider, name string) (*fsm.Source, *problem.Problem) {
 	all := append(providerNames(), fsm.OwnProvider)
 	if near, distance := spelling.Nearest(provider, all); distance <= maxTypos {
 		// The name may also be that of another sender: okta is two letters away from meta.
-		return nil, problem.InvalidField.New("provider is not known; did you mean %s? If not, %s", near, otherSendersHint)
+		return nil, problem.InvalidField.New("provider %s is unknown; did you mean %s? If not, %s",
+			problem.Quote(provider), near, otherSendersHint)
 	}
-	return nil, unknownProvider()
+	return nil, unknownProvider(provider)
 }
 
 // finishSetup compares the request with the stored source, and commits the differences. t may be nil only in a dry run.
@@ -257,8 +258,8 @@ func (req *request) compareSettings(s *sourceSetup) *problem.Problem {
 	next := &s.put.Source
 	next.Secrets = slices.Clone(next.Secrets)
 	if cleared := applySettings(next, &s.in.SourceSettings); len(cleared) > 0 {
-		return problem.Conflict.New("callbackUrl names another server, which would remove the headers %s; "+
-			"give headers, too, or an empty table of them", strings.Join(cleared, ", "))
+		return problem.Conflict.New("callbackUrl points to a different server, which would remove the headers %s; "+
+			"specify headers again, or an empty table to remove them", strings.Join(cleared, ", "))
 	}
 	receivesWebhooks := next.Parent == "" && next.Provider != fsm.OwnProvider
 	setsOptions := !s.exists || s.in.Options != nil
@@ -332,7 +333,7 @@ func (req *request) compareSecrets(s *sourceSetup) (p *problem.Problem) {
 	}
 	if len(stored)+len(s.newSecrets) > fsm.MaxSourceSecrets {
 		return problem.AtLimit(fsm.MaxSourceSecrets,
-			"secrets would be more than %d with those that the source has; remove one first", fsm.MaxSourceSecrets)
+			"secrets, together with the source's existing ones, would exceed the limit of %d; remove one first", fsm.MaxSourceSecrets)
 	}
 
 	s.noteExtraSecrets(stored)
@@ -349,7 +350,7 @@ func (s *sourceSetup) noteExtraSecrets(stored []string) {
 		}
 		s.extras = append(s.extras, types.SetupExtra{Kind: "secret", ID: secret.PublicID})
 		if requestHasSecrets {
-			s.notes = append(s.notes, "the source also accepts the secret "+secret.PublicID+", until: syllecta source secret remove")
+			s.notes = append(s.notes, "the source also accepts the secret "+secret.PublicID+"; remove it with: syllecta source secret remove")
 		}
 	}
 }
@@ -405,8 +406,8 @@ func (req *request) compareSigning(s *sourceSetup, key *envelope.DataKey) *probl
 		now, _ := req.Node().Clock()
 		if s.put.OverlapMs > 0 && s.before.Previous.Good(now.UnixMilli()) {
 			endsAt := types.TimeOf(req.Node().Directory().WallMs(s.before.Previous.EndsAtMs))
-			return problem.Conflict.New("signingSecret was replaced before, and the previous one signs until %s: "+
-				"wait until then, or set overlapSeconds to 0, which ends that secret and the present one at once", endsAt)
+			return problem.Conflict.New("signingSecret is still being rotated, and the previous secret expires at %s; "+
+				"wait until then, or set overlapSeconds to 0, which expires both the previous and the current secret immediately", endsAt)
 		}
 	}
 	s.newSigning = secret
@@ -438,7 +439,7 @@ func (req *request) compareResign(s *sourceSetup, key *envelope.DataKey) *proble
 }
 
 func invalidSigningSecret() *problem.Problem {
-	return problem.InvalidField.New("signingSecret is not whsec_ and %d to %d random bytes in base64; make one with: "+
+	return problem.InvalidField.New("signingSecret must be whsec_ followed by %d to %d random bytes in base64; generate one with: "+
 		"syllecta key generate --signing-secret", minSigningKeyBytes, maxSigningKeyBytes)
 }
 

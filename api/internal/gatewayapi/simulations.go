@@ -48,7 +48,7 @@ func (req *request) simulate(ctx context.Context, t *fsm.Tenant, in *types.Simul
 	})
 	if err != nil {
 		req.NoteCause(err)
-		return nil, problem.SourceNotReady.New("the first secret of the source cannot sign")
+		return nil, problem.SourceNotReady.New("the source's first secret cannot be used for signing")
 	}
 
 	out := &types.SimulatedEvents{OK: true, Provider: in.Provider}

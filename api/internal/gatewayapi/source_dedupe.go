@@ -20,7 +20,7 @@ func (req *request) checkDedupe(s *fsm.Source) *problem.Problem {
 	case s.Dedupe == fsm.DedupeUnset:
 		return nil
 	case s.Provider == fsm.OwnProvider:
-		return problem.InvalidField.New("dedupe is not taken: the source of %s receives no webhooks", fsm.OwnProvider)
+		return problem.InvalidField.New("dedupe is not supported: the %s source does not receive webhooks", fsm.OwnProvider)
 	case !req.Node().Directory().HasLevel(fsm.Level6):
 		return problem.UpgradePending.New("dedupe needs feature level %d: upgrade all nodes first; nothing was changed", fsm.Level6)
 	}

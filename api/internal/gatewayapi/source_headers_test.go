@@ -92,15 +92,15 @@ func TestWrongHeadersAndTimeouts(t *testing.T) {
 	for fields, want := range map[string]string{
 		`"timeoutSeconds":301`:                              "timeoutSeconds",
 		`"callbackUrl":"","headers":{"A":"canary"}`:         "headers need a callbackUrl",
-		`"headers":{"Key: canary":"x"}`:                     "headers: a name must be",
+		`"headers":{"Key: canary":"x"}`:                     "headers: invalid header name",
 		`"headers":{"webhook-id":"canary"}`:                 "Webhook-Id cannot be set",
 		`"headers":{"HOST":"canary"}`:                       "Host cannot be set",
 		`"headers":{"Content-Length":"1"}`:                  "Content-Length cannot be set",
-		`"headers":{"a":"canary","A":"canary"}`:             "A is given twice",
+		`"headers":{"a":"canary","A":"canary"}`:             "A is specified twice",
 		`"headers":{"A":" "}`:                               "A has no value",
 		`"headers":{"A":"canary\r\nB: c"}`:                  "headers",
 		`"headers":{"A":"“canary”"}`:                        "printable ASCII",
-		`"headers":{"A":"` + long + `","B":"` + long + `"}`: "8192 bytes together",
+		`"headers":{"A":"` + long + `","B":"` + long + `"}`: "total 8194 bytes, and the limit is 8192",
 	} {
 		refused(fields, problem.InvalidField, want)
 	}

@@ -197,7 +197,7 @@ func TestRejectionNamesTheLesserScopes(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		client := withScope(t, gatewayForListeners(t), "events:read")
-		wantRefusal(t, client, "GET", destinationsPath, "", problem.Forbidden, "With limits, webhooks:read is enough")
-		wantRefusal(t, client, "GET", fannedSource, "", problem.Forbidden, "With limits, webhooks:read or webhooks:listen is enough")
+		wantRefusal(t, client, "GET", destinationsPath, "", problem.Forbidden, "For restricted use, webhooks:read is enough")
+		wantRefusal(t, client, "GET", fannedSource, "", problem.Forbidden, "For restricted use, webhooks:read or webhooks:listen is enough")
 	})
 }

@@ -30,15 +30,15 @@ const (
 // refusalTexts maps each reason of a types.Refusal to its description.
 var refusalTexts = map[string]string{
 	"no_signature":    "no signature",
-	"wrong_signature": "the signature fits no secret",
-	"old_timestamp":   "the signature is right, but its time is outside the tolerance",
-	"no_secret":       "the source lacks a secret or an option",
+	"wrong_signature": "the signature matches no secret",
+	"old_timestamp":   "the signature is valid, but its timestamp is outside the tolerance",
+	"no_secret":       "the source is missing a secret or an option",
 	"unreadable":      "the request cannot be read",
 	"missing_id":      "the event has no id",
 	"too_large":       "the request is too large",
-	"usage_limit":     "a limit of the plan is reached",
-	"rate_limit":      "too many requests came at once",
-	"no_room":         "there is no room for more events",
+	"usage_limit":     "a plan limit was reached",
+	"rate_limit":      "the rate limit was exceeded",
+	"no_room":         "the event backlog or the storage is full",
 	"unavailable":     "the cluster could not serve the request",
 }
 

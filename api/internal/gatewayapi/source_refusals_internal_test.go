@@ -57,7 +57,7 @@ func TestLatestRowOfAllNodesExplainsAReason(t *testing.T) {
 		return cluster.WebhookRefusals{Reason: "wrong_signature", Mismatch: mismatch, Count: 1, FirstAtMs: atMs, LastAtMs: atMs}
 	}
 	older := sendToPeer[cluster.WebhookRefusals](t, rowOfRelease010{Reason: "wrong_signature", Count: 1, FirstAtMs: 2, LastAtMs: 2})
-	const plain, explained = "the signature fits no secret", "the signature has no prefix; remove hmac.prefix"
+	const plain, explained = "the signature matches no secret", "the signature has no prefix; remove hmac.prefix"
 	for _, c := range []struct {
 		name string
 		rows []cluster.WebhookRefusals

@@ -208,7 +208,7 @@ func TestWrongSecretIsNotBlamedOnAnOption(t *testing.T) {
 		sender.send(t, g)
 		got := onlyRefusal(t, g)
 		wantEqual(t, sender.name+": option", got.Option, "")
-		wantContains(t, sender.name+": text", got.Text, "the signature fits no secret")
+		wantContains(t, sender.name+": text", got.Text, "the signature matches no secret")
 	}
 }
 
@@ -219,7 +219,7 @@ func TestLateWebhookIsNotBlamedOnAnOption(t *testing.T) {
 		apitest.Call(t, g.Server, "POST", senderRoute, senderBody, mux.headers(g.Server.Config.Now().Add(-age))...)
 		got := onlyRefusal(t, g)
 		wantEqual(t, "option", got.Option, "")
-		wantEqual(t, "text", got.Text, "the signature is right, but its time is outside the tolerance")
+		wantEqual(t, "text", got.Text, "the signature is valid, but its timestamp is outside the tolerance")
 	}
 }
 
@@ -256,7 +256,7 @@ func wireForm(t *testing.T, w *httptest.ResponseRecorder) string {
 func TestSenderLearnsNothingAboutAMistake(t *testing.T) {
 	t.Parallel()
 	want := wireForm(t, goCardless.send(t, goCardless.gateway(t, "{}", "another secret")))
-	wantContains(t, "the response to a wrong secret", want, `"the signature fits no secret of the source, or it is too old; nothing was accepted"`)
+	wantContains(t, "the response to a wrong secret", want, `"the signature matches no secret of the source, or it is too old; nothing was accepted"`)
 	for _, c := range hmacMistakes {
 		got := wireForm(t, c.sender.send(t, c.sender.gateway(t, c.mistake, senderSecret)))
 		wantEqual(t, "the response to "+c.sender.name+" with "+c.mistake, got, want)
@@ -271,7 +271,7 @@ func TestMistakeIsInTheWarningAndTheBackoffice(t *testing.T) {
 	}
 	const text = "the signature is in base64; set hmac.encoding to base64"
 	apitest.WantWarnings(t, g.Server, "/v1/warnings", apitest.AsTenant(g.Key),
-		"error source_refusing: generic/default has refused 3 webhooks, and accepted none since: "+text)
+		"error source_refusing: generic/default has rejected 3 webhooks, and accepted none since: "+text)
 	wantEqual(t, "refusing.option", apitest.Ask[types.Source](t, g, "GET", senderSource, "").Intake.Refusing.Option, "hmac.encoding")
 
 	b := apitest.SignedIn(t, g.Server, fakenode.AdminToken)

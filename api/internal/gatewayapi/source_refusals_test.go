@@ -63,10 +63,10 @@ func TestSourceThatRefusesSaysSo(t *testing.T) {
 	}
 	wantRefusals(t, g.Server, stripeSource, "31 wrong_signature")
 	apitest.WantWarnings(t, g.Server, "/v1/warnings", apitest.AsTenant(g.Key),
-		"error source_refusing: stripe/default has refused 31 webhooks, and accepted none since: the signature fits no secret")
+		"error source_refusing: stripe/default has rejected 31 webhooks, and accepted none since: the signature matches no secret")
 	b := apitest.SignedIn(t, g.Server, fakenode.AdminToken)
 	page := b.Send("GET", apitest.SourcePages+"/src_stripe_default", nil)
-	b.Want(page, 200, "31 webhooks rejected", "Rejecting", "the signature fits no secret", "Only a real webhook can confirm")
+	b.Want(page, 200, "31 webhooks rejected", "Rejecting", "the signature matches no secret", "Only a real webhook can confirm")
 	if text := page.Body.String(); strings.Contains(text, "Delivering") || strings.Contains(text, "evt_refused") {
 		t.Error(text)
 	}

@@ -100,7 +100,7 @@ func TestRollAgain(t *testing.T) {
 	w := apitest.Call(t, s, "POST", apitest.SourcesPath+"/src_1/signing-secret", "", apitest.AsTenant(key))
 	doc := apitest.WantProblem(t, w, problem.LimitReached)
 	for _, part := range []string{
-		"good until 2026-11-20T13:00:00.000Z", "overlapSeconds 0", "nothing was changed", `"limit":1`,
+		"expires at 2026-11-20T13:00:00.000Z", "overlapSeconds 0", "nothing was changed", `"limit":1`,
 	} {
 		wantContains(t, "problem of a roll during the overlap", doc, part)
 	}
@@ -136,7 +136,7 @@ func TestRollsMalformed(t *testing.T) {
 	t.Parallel()
 	n, s, key := newSourceNode(t)
 	before := len(n.Proposed())
-	const bounds = "overlapSeconds is not between 0 and 604800"
+	const bounds = "overlapSeconds must be between 0 and 604800"
 	for _, r := range slices.Concat(codectest.NotJSON[1:], []codectest.Refusal{ // skip the empty body, which this route accepts
 		{"", `{"overlapSeconds":-1}`, problem.InvalidField, bounds},
 		{"", `{"overlapSeconds":604801}`, problem.InvalidField, bounds},

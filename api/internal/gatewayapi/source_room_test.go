@@ -83,7 +83,7 @@ func TestAFullRoomWarnsAndNamesThePlansLimits(t *testing.T) {
 	t.Parallel()
 	g := newRoomGateway(t, `"maxEvents":10,"maxEventBytes":500000`)
 	arrive(g, 1, 8)
-	if w := apitest.Call(t, g.Server, "GET", "/v1/warnings", "", apitest.AsTenant(g.Key)); !strings.Contains(w.Body.String(), "80 % of the room for undelivered events") {
+	if w := apitest.Call(t, g.Server, "GET", "/v1/warnings", "", apitest.AsTenant(g.Key)); !strings.Contains(w.Body.String(), "80 % of the backlog capacity") {
 		t.Error(w.Body)
 	}
 	arrive(g, 1, 2)

@@ -136,12 +136,12 @@ func (req *request) vaultProblem(err error) *problem.Problem {
 	req.NoteCause(err)
 	var missing *envelope.MissingKEKError
 	if errors.As(err, &missing) {
-		return problem.NoKEK.New("the tenant's secrets and payloads are encrypted under %s, which this node lacks, and no new key "+
-			"replaces it: put it back into the --kek-file of every node; nothing was changed", missing.ID)
+		return problem.NoKEK.New("the tenant's secrets and payloads are encrypted under %s, which is missing on this node; a new key "+
+			"cannot replace it, so restore it to the --kek-file of every node; nothing was changed", missing.ID)
 	}
 	if errors.Is(err, envelope.ErrNoKEK) {
-		return problem.NoKEK.New("secrets are kept encrypted, and this node lacks the key for it: make one with syllecta kek " +
-			"generate, give it to every node and start them with --kek-file; nothing was changed")
+		return problem.NoKEK.New("this node has no key-encryption key to encrypt secrets with: create one with syllecta kek " +
+			"generate, copy it to every node, and start the nodes with --kek-file; nothing was changed")
 	}
-	return problem.Internal.New("a secret cannot be decrypted; the node's log tells more")
+	return problem.Internal.New("a secret cannot be decrypted; see the node's log for details")
 }

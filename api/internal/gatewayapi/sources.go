@@ -21,6 +21,7 @@ import (
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/words"
 )
 
 // maxSourceAttempts limits how often a request attempts its change while other requests keep changing the same source.
@@ -138,7 +139,7 @@ func testSource(ctx context.Context, req *request, _ struct{}) (*types.TestEvent
 		return nil, err
 	}
 	if s.Provider == fsm.OwnProvider {
-		return nil, problem.Conflict.New("the source of %s receives no webhooks; nothing was sent", s.Provider)
+		return nil, problem.Conflict.New("the %s source does not receive webhooks; nothing was sent", s.Provider)
 	}
 
 	adapter, _, p := req.openSource(t, s)
@@ -151,7 +152,7 @@ func testSource(ctx context.Context, req *request, _ struct{}) (*types.TestEvent
 		return nil, problem.Conflict.New(
 			"%s signs with a private key, so only the provider can send a test; nothing was sent", s.Provider)
 	case len(s.Secrets) == 0:
-		return nil, problem.Conflict.New("the source has no secret to sign with: add the provider's; nothing was sent")
+		return nil, problem.Conflict.New("the source has no secret to sign with; add the provider's secret first; nothing was sent")
 	case err != nil:
 		return nil, req.problemOfWebhook(s, err)
 	}
@@ -286,8 +287,8 @@ func (req *request) removeSource(ctx context.Context, s *fsm.Source, kind, moreA
 	_, err := req.Commit(ctx, fsm.DeleteSource{Tenant: s.Tenant, PublicID: s.PublicID}, func(r *fsm.Result) *problem.Problem {
 		if r.Outcome == fsm.Conflict {
 			return problem.Conflict.New(
-				"events of the %s wait to be delivered, %d of them; have them delivered, or ignore them, first%s",
-				kind, r.Count, moreAdvice)
+				"the %s has %s; wait for delivery or ignore the events%s",
+				kind, words.Count(r.Count, "undelivered event", "undelivered events"), moreAdvice)
 		}
 		return sourceRefusal(r)
 	})
@@ -302,7 +303,7 @@ func addSourceSecret(ctx context.Context, req *request, in types.NewSourceSecret
 	s, err := req.changeSource(ctx, func(next *fsm.PutSource) *problem.Problem {
 		s := &next.Source
 		if len(s.Secrets) >= fsm.MaxSourceSecrets {
-			return problem.AtLimit(fsm.MaxSourceSecrets, "the source's secrets have reached their limit of %d; remove one first",
+			return problem.AtLimit(fsm.MaxSourceSecrets, "the source has reached its limit of %d secrets; remove one first",
 				fsm.MaxSourceSecrets)
 		}
 		if p := checkAndTrimSecret(s, &in.Secret, "secret"); p != nil {
@@ -402,7 +403,7 @@ func (req *request) sourceInPath(t *fsm.Tenant) (*fsm.Source, *problem.Problem) 
 	if name := req.Param("destination"); name != "" {
 		s = destinationNamed(dir, s, name)
 		if s == nil {
-			return nil, problem.NotFound.New("the source has no destination of that name")
+			return nil, problem.NotFound.New("the source has no destination named %s", problem.Quote(name))
 		}
 		if p := req.checkDestinationAccess(s); p != nil {
 			return nil, p
@@ -443,7 +444,7 @@ func (req *request) changeSource(ctx context.Context, edit func(*fsm.PutSource) 
 			return r.Source, nil
 		}
 	}
-	return nil, problem.Busy.New("other requests keep changing the source; nothing was changed")
+	return nil, problem.Busy.New("the source is being changed by concurrent requests, so try again; nothing was changed")
 }
 
 func newSource(provider, name string) *fsm.Source {
@@ -466,17 +467,17 @@ func sourceFrom(in *types.NewSource) (*fsm.Source, *problem.Problem) {
 		// webhooks.
 		switch {
 		case src.Name != fsm.DefaultSourceName:
-			return nil, problem.InvalidField.New("name: the source of %s is called %s", fsm.OwnProvider, fsm.DefaultSourceName)
+			return nil, problem.InvalidField.New("name: the %s source must be named %s", fsm.OwnProvider, fsm.DefaultSourceName)
 		case len(in.Secrets) > 0:
-			return nil, problem.InvalidField.New("secrets are not taken: %s has none", fsm.OwnProvider)
+			return nil, problem.InvalidField.New("secrets are not supported by the provider %s", fsm.OwnProvider)
 		case in.Options != nil:
-			return nil, problem.InvalidField.New("options are not taken: %s has none", fsm.OwnProvider)
+			return nil, problem.InvalidField.New("options are not supported by the provider %s", fsm.OwnProvider)
 		}
 		return src, nil
 	}
 
 	if _, known := webhook.ProviderNamed(src.Provider); !known {
-		return nil, unknownProvider()
+		return nil, unknownProvider(src.Provider)
 	}
 	if p := checkOptions(src); p != nil {
 		return nil, p
@@ -521,7 +522,7 @@ func checkOptions(s *fsm.Source) *problem.Problem {
 // `name`, and never contains any part of the secret.
 func checkSecret(s *fsm.Source, secret, name string) *problem.Problem {
 	if p, _ := webhook.ProviderNamed(s.Provider); !p.NeedsSecret {
-		return problem.InvalidField.New("%s is not taken: %s has none", name, s.Provider)
+		return problem.InvalidField.New("%s is not allowed: the provider %s does not use secrets", name, s.Provider)
 	}
 	src, err := sourceToValidate(s, secret)
 	if err == nil {
@@ -547,7 +548,7 @@ func (req *request) checkNewOptions(s *fsm.Source) *problem.Problem {
 		return p
 	}
 	for i, secret := range secrets {
-		if p := checkSecret(s, secret, "options do not fit the secret "+s.Secrets[i].PublicID+", which"); p != nil {
+		if p := checkSecret(s, secret, "options are incompatible with the secret "+s.Secrets[i].PublicID+", which"); p != nil {
 			return p
 		}
 	}
@@ -590,10 +591,10 @@ func providerNames() (names []string) {
 // otherSendersHint ends the errors for an unknown provider.
 const otherSendersHint = "read how to connect another sender with: syllecta manual webhooks/other-senders.md"
 
-func unknownProvider() *problem.Problem {
-	return problem.InvalidField.NewLong("provider is none of %s, %s; "+
+func unknownProvider(name string) *problem.Problem {
+	return problem.InvalidField.NewLong("provider %s is unknown; use one of %s, %s; "+
 		"choose standardwebhooks for a sender that uses Svix, such as Clerk or Resend, or else generic; %s",
-		strings.Join(providerNames(), ", "), fsm.OwnProvider, otherSendersHint)
+		problem.Quote(name), strings.Join(providerNames(), ", "), fsm.OwnProvider, otherSendersHint)
 }
 
 func noSuchSource() *problem.Problem {
@@ -601,7 +602,7 @@ func noSuchSource() *problem.Problem {
 }
 
 func sourceExists() *problem.Problem {
-	return problem.Conflict.New("the tenant has a source of that provider and name already")
+	return problem.Conflict.New("the tenant already has a source with that provider and name")
 }
 
 // sourceRefusal returns the problem for a refused command that creates, changes or deletes a source. It returns nil if the
@@ -615,13 +616,13 @@ func sourceRefusal(r *fsm.Result) *problem.Problem {
 	case r.Outcome == fsm.Conflict:
 		return sourceExists()
 	case r.Outcome == fsm.LimitReached && r.Source != nil:
-		return problem.AtLimit(r.Limit, "the signing secret was rolled before, and the previous one is good until %s: "+
-			"wait until then, or roll with overlapSeconds 0, which ends that and the present one at once; nothing was changed",
+		return problem.AtLimit(r.Limit, "the signing secret is still being rotated, and the previous one expires at %s; "+
+			"wait until then, or roll with overlapSeconds 0, which expires both the previous and the current secret immediately; nothing was changed",
 			time.UnixMilli(r.ResetAtMs).UTC().Format(codec.Instant))
 	case r.Outcome == fsm.LimitReached:
-		return problem.AtLimit(r.Limit, "the tenant's sources have reached their limit of %d", r.Limit)
+		return problem.AtLimit(r.Limit, "the tenant has reached its limit of %d sources", r.Limit)
 	default:
-		return problem.Internal.New("the command had an outcome that does not belong to it")
+		return problem.Internal.New("the command returned an unexpected outcome")
 	}
 }
 

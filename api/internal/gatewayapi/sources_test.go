@@ -130,7 +130,7 @@ func TestOptionsMustFitTheSecrets(t *testing.T) {
 	made := apitest.MakeSource(t, s, key, `{"provider":"generic","secrets":["no hexadecimal"]}`)
 	w := apitest.Call(t, s, "PATCH", apitest.SourcesPath+"/"+made.ID, `{"options":{"hmac":{"header":"X-Sig","key":"hex"}}}`, apitest.AsTenant(key))
 	doc := apitest.WantProblem(t, w, problem.InvalidField)
-	if !strings.Contains(doc, "options do not fit the secret "+made.Secrets[0].ID+", which is not hexadecimal") ||
+	if !strings.Contains(doc, "options are incompatible with the secret "+made.Secrets[0].ID+", which is not hexadecimal") ||
 		strings.Contains(doc, "no hexadecimal") {
 		t.Error(doc)
 	}
@@ -148,74 +148,76 @@ func TestSourcesMalformed(t *testing.T) {
 		{"", `"callbackUrl":"ftp://shop.example"`, problem.InvalidField, "callbackUrl is not an absolute URL"},
 		{"", `"callbackUrl":"https://:443/"`, problem.InvalidField, "callbackUrl is not an absolute URL"},
 		{"", `"callbackUrl":"https:/shop"`, problem.InvalidField, "callbackUrl is not an absolute URL"},
-		{"", `"callbackUrl":"https://u:canary@shop.example/"`, problem.InvalidField, "callbackUrl has a user name or password"},
-		{"", `"callbackUrl":"https://shop.example/#x"`, problem.InvalidField, "callbackUrl has a fragment"},
+		{"", `"callbackUrl":"https://u:canary@shop.example/"`, problem.InvalidField, "callbackUrl must not contain a user name or password"},
+		{"", `"callbackUrl":"https://shop.example/#x"`, problem.InvalidField, "callbackUrl must not contain a fragment"},
 		{"", `"callbackUrl":"https://shop.example/%zz"`, problem.InvalidField, "callbackUrl is not a URL"},
 		{"", `"callbackUrl":"https://shop.example/\u0000"`, problem.InvalidField, "callbackUrl contains a control character"},
 		{"", `"callbackUrl":"https://shop.example/` + long + `"`, problem.InvalidField, "callbackUrl is not 1 to 2048 bytes long"},
 		{"", `"options":[]`, problem.InvalidField, "options is not an object"},
 		{"", `"options":"{}"`, problem.InvalidField, "options is not an object"},
-		{"", `"options":{"secret":"canary"}`, problem.UnknownField, "`options.secret` is not a field of this request; it takes toleranceSeconds, "},
+		{"", `"options":{"secret":"canary"}`, problem.UnknownField, "`options.secret` is not a field of this request; valid fields are toleranceSeconds, "},
 		{"", `"options":{"hmac":{"Header":"X"}}`, problem.UnknownField, "`options.hmac.Header` is not a field of this request; did you mean `header`?"},
 		{"", `"options":{"toleranceSeconds":"60"}`, problem.InvalidField, "options.toleranceSeconds is not an integer"},
 		{"", `"options":{"toleranceSeconds":1e99}`, problem.InvalidField, "options.toleranceSeconds is not an integer"},
-		{"", `"options":{"toleranceSeconds":-1}`, problem.InvalidField, "options.toleranceSeconds is not between 0 and 86400"},
-		{"", `"options":{"toleranceSeconds":86401}`, problem.InvalidField, "options.toleranceSeconds is not between 0 and 86400"},
+		{"", `"options":{"toleranceSeconds":-1}`, problem.InvalidField, "options.toleranceSeconds must be between 0 and 86400"},
+		{"", `"options":{"toleranceSeconds":86401}`, problem.InvalidField, "options.toleranceSeconds must be between 0 and 86400"},
 		{"", `"options":{"notificationUrl":"/hook"}`, problem.InvalidField, "options.notificationUrl is not an absolute URL"},
 		{"", `"options":{"notificationUrl":"ftp://a/b"}`, problem.InvalidField, "options.notificationUrl is not an absolute URL"},
 		{"", `"options":{"notificationUrl":"https://a b/"}`, problem.InvalidField, "options.notificationUrl is not a URL"},
-		{"", `"options":{"notificationUrl":"https://u@a/"}`, problem.InvalidField, "options.notificationUrl has a user"},
-		{"", `"options":{"notificationUrl":"https://a/#"}`, problem.InvalidField, "options.notificationUrl has a fragment"},
+		{"", `"options":{"notificationUrl":"https://u@a/"}`, problem.InvalidField, "options.notificationUrl must not contain a user"},
+		{"", `"options":{"notificationUrl":"https://a/#"}`, problem.InvalidField, "options.notificationUrl must not contain a fragment"},
 		{"", `"options":{"notificationUrl":"https://a/` + long + `"}`, problem.InvalidField, "options.notificationUrl is not 1 to 2048 bytes"},
 		{"", `"options":{"webhookId":"a\n"}`, problem.InvalidField, "options.webhookId contains a control character"},
 		{"", `"options":{"webhookId":"` + long[:129] + `"}`, problem.InvalidField, "options.webhookId is longer than 128 bytes"},
 		{"", `"options":{"webhookId":"a","webhookId":"b"}`, problem.InvalidJSON, ""},
-		{"", `"options":{"hmac":{"header":"X","salt":1}}`, problem.UnknownField, "`options.hmac.salt` is not a field of this request; it takes header, "},
-		{"", `"options":{"hmac":{"header":"X","hash":"md5"}}`, problem.InvalidField, "options.hmac.hash is none of sha1, sha256, sha512"},
-		{"", `"options":{"hmac":{}}`, problem.InvalidField, "options: hmac: the header of the signature is missing"},
+		{"", `"options":{"hmac":{"header":"X","salt":1}}`, problem.UnknownField, "`options.hmac.salt` is not a field of this request; valid fields are header, "},
+		{"", `"options":{"hmac":{"header":"X","hash":"md5"}}`, problem.InvalidField, "options.hmac.hash must be one of sha1, sha256, sha512"},
+		{"", `"options":{"hmac":{"header":"X","key":"canary"}}`, problem.InvalidField, "options.hmac.key must be one of raw, hex, base64"},
+		{"", `"options":{"hmac":{"header":"X","hash":"whsec_0123456789_canary"}}`, problem.InvalidField, "whsec_01…"},
+		{"", `"options":{"hmac":{}}`, problem.InvalidField, "options: hmac: header is missing; set it to the header that contains the signature"},
 		{"", `"options":{"hmac":{"header":"X","signed":"x"}}`, problem.InvalidField, "leaves the body unsigned"},
 		{"", `"options":{"a":"` + strings.Repeat("a", 4_096) + `"}`, problem.InvalidField, "options is longer than 4096 bytes"},
 		{"", `"options":{"a":1,"a":1}`, problem.InvalidJSON, ""},
 		{"", `"raw":"true"`, problem.InvalidField, "raw is not true or false"},
 		{"", `"enabled":1`, problem.InvalidField, "enabled is not true or false"},
-		{"", `"dedupeWindowSeconds":59`, problem.InvalidField, "dedupeWindowSeconds is not between 60 and 2592000"},
-		{"", `"dedupeWindowSeconds":2592001`, problem.InvalidField, "dedupeWindowSeconds is not between 60 and 2592000"},
+		{"", `"dedupeWindowSeconds":59`, problem.InvalidField, "dedupeWindowSeconds must be between 60 and 2592000"},
+		{"", `"dedupeWindowSeconds":2592001`, problem.InvalidField, "dedupeWindowSeconds must be between 60 and 2592000"},
 		{"", `"dedupeWindowSeconds":"60"`, problem.InvalidField, "dedupeWindowSeconds is not an integer"},
 		{"", `"retryDelaysSeconds":{}`, problem.InvalidField, "retryDelaysSeconds is not an array"},
-		{"", `"retryDelaysSeconds":[604801]`, problem.InvalidField, "retryDelaysSeconds[0] is not between 0 and 604800"},
-		{"", `"retryDelaysSeconds":[1,-1]`, problem.InvalidField, "retryDelaysSeconds[1] is not between 0 and 604800"},
+		{"", `"retryDelaysSeconds":[604801]`, problem.InvalidField, "retryDelaysSeconds[0] must be between 0 and 604800"},
+		{"", `"retryDelaysSeconds":[1,-1]`, problem.InvalidField, "retryDelaysSeconds[1] must be between 0 and 604800"},
 		{"", `"retryDelaysSeconds":[null]`, problem.InvalidField, "retryDelaysSeconds[0] is not an integer"},
 		{"", `"retryDelaysSeconds":[1.5]`, problem.InvalidField, "retryDelaysSeconds[0] is not an integer"},
 		{"", `"retryDelaysSeconds":[` + strings.Repeat("1,", 20) + `1]`, problem.InvalidField, "retryDelaysSeconds has more than 20 elements"},
 		{"", `"retryDelaysSeconds":[1`, problem.InvalidJSON, ""},
 		{"", `"retryDelaysSeconds":[1 2]`, problem.InvalidJSON, ""},
-		{"", `"maxConcurrency":101`, problem.InvalidField, "maxConcurrency is not between 0 and 100"},
-		{"", `"maxPerSecond":10001`, problem.InvalidField, "maxPerSecond is not between 0 and 10000"},
-		{"", `"maxPerSecond":-1`, problem.InvalidField, "maxPerSecond is not between 0 and 10000"},
+		{"", `"maxConcurrency":101`, problem.InvalidField, "maxConcurrency must be between 0 and 100"},
+		{"", `"maxPerSecond":10001`, problem.InvalidField, "maxPerSecond must be between 0 and 10000"},
+		{"", `"maxPerSecond":-1`, problem.InvalidField, "maxPerSecond must be between 0 and 10000"},
 	}
 	posts := slices.Concat(codectest.NotJSON, []codectest.Refusal{
 		{"", `{}`, problem.MissingField, "provider is missing"},
 		{"", `{"provider":null}`, problem.MissingField, "provider is missing"},
 		{"", `{"provider":""}`, problem.InvalidField, "provider is not 1 to 64 bytes"},
-		{"", `{"provider":"str ipe"}`, problem.InvalidField, "provider has a character"},
+		{"", `{"provider":"str ipe"}`, problem.InvalidField, "provider may contain only"},
 		{"", `{"provider":"clerk"}`, problem.InvalidField, "choose standardwebhooks"},
-		{"", `{"provider":"nobody"}`, problem.InvalidField, "provider is none of adyen, braintree, "},
-		{"", `{"provider":"stripe","name":"a b"}`, problem.InvalidField, "name has a character"},
+		{"", `{"provider":"nobody"}`, problem.InvalidField, "is unknown; use one of adyen, braintree, "},
+		{"", `{"provider":"stripe","name":"a b"}`, problem.InvalidField, "name may contain only"},
 		{"", `{"provider":"stripe","name":""}`, problem.InvalidField, "name is not 1 to 64 bytes"},
 		{"", `{"provider":"stripe","secrets":"canary"}`, problem.InvalidField, "secrets is not an array"},
 		{"", `{"provider":"stripe","secrets":[1]}`, problem.InvalidField, "secrets[0] is not a string"},
 		{"", `{"provider":"stripe","secrets":["canary",null]}`, problem.InvalidField, "secrets[1] is not a string"},
 		{"", `{"provider":"stripe","secrets":[""]}`, problem.InvalidField, "secrets[0] is not 1 to 2048 bytes"},
 		{"", `{"provider":"stripe","secrets":["canary\nx"]}`, problem.InvalidField, "secrets[0] contains a control character"},
-		{"", `{"provider":"stripe","secrets":["canary","canary"]}`, problem.InvalidField, "secrets has an element twice"},
+		{"", `{"provider":"stripe","secrets":["canary","canary"]}`, problem.InvalidField, "secrets contains a duplicate element"},
 		{"", `{"provider":"stripe","secrets":["canary` + long + `"]}`, problem.InvalidField, "secrets[0] is not 1 to 2048 bytes"},
 		{"", `{"provider":"stripe","secrets":["1","2","3","4","5","6","7","8","9"]}`, problem.InvalidField, "secrets has more than 8 elements"},
 		{"", `{"provider":"adyen","secrets":["canary"]}`, problem.InvalidField, "secrets[0] is not hexadecimal"},
 		{"", `{"provider":"standardwebhooks","secrets":["whsec_MTIz","canary!"]}`, problem.InvalidField, "secrets[1] is not base64"},
-		{"", `{"provider":"stripe","options":{"hmac":{"header":"X"}}}`, problem.InvalidField, "options: hmac is for the provider generic, not for stripe"},
+		{"", `{"provider":"stripe","options":{"hmac":{"header":"X"}}}`, problem.InvalidField, "options: hmac is supported only by the provider generic, not by stripe"},
 		{"", `{"provider":"paypal"}`, problem.InvalidField, "options: webhookId is missing"},
 		{"", `{"provider":"paypal","options":{"webhookId":"1"},"secrets":["canary"]}`, problem.InvalidField,
-			"secrets[0] is not taken: paypal has none"},
+			"secrets[0] is not allowed: the provider paypal does not use secrets"},
 		{"", `{"provider":"stripe","secrets":["canary"`, problem.InvalidJSON, ""},
 		{"", `{"provider":"stripe","secrets":["canary" "x"]}`, problem.InvalidJSON, ""},
 		{"", `{"provider":"stripe","secrets":["canary"],"secrets":["canary"]}`, problem.InvalidJSON, ""},
@@ -499,7 +501,7 @@ func TestNothingIsStoredWithoutAKEK(t *testing.T) {
 			}
 			// The tenant has a data key, so a new key-encryption key would be of no use.
 			doc := apitest.WantProblem(t, w, problem.NoKEK)
-			if !strings.Contains(doc, "encrypted under k1, which this node lacks") || strings.Contains(doc, "kek generate") || !strings.Contains(doc, "--kek-file") {
+			if !strings.Contains(doc, "encrypted under k1, which is missing on this node") || strings.Contains(doc, "kek generate") || !strings.Contains(doc, "--kek-file") {
 				t.Error(doc)
 			}
 		}
@@ -599,7 +601,7 @@ func TestWaitingEventsKeepTheirSource(t *testing.T) {
 		n.Apply(fsm.AcceptEvent{Tenant: 1, Source: n.Directory().Source(1, "src_1").ID, Nonce: 7, ProviderID: fmt.Sprint(i)})
 	}
 	doc := apitest.WantProblem(t, apitest.Call(t, s, "DELETE", apitest.SourcesPath+"/src_1", "", apitest.AsTenant(key)), problem.Conflict)
-	if !strings.Contains(doc, "3 of them") {
+	if !strings.Contains(doc, "3 undelivered events") {
 		t.Error(doc)
 	}
 }

@@ -60,7 +60,7 @@ const jsonType = "application/json"
 // outOfTime returns the problem for a request that has timed out, or whose client has disconnected. The parameter work
 // describes the step that took too long.
 func outOfTime(work string) *problem.Problem {
-	return problem.Busy.New("the request's time ran out while the node was %s", work)
+	return problem.Busy.New("the request timed out while the node was %s", work)
 }
 
 // webhookEndpoint returns the endpoint that receives webhooks. Either the API key or the URL's path names the tenant.
@@ -185,7 +185,7 @@ func sourceFor(dir *fsm.Directory, t *fsm.Tenant, provider, name string) (*fsm.S
 			return source, nil
 		}
 	}
-	return nil, problem.NotFound.New("the tenant has no source of %q named %q", provider, name)
+	return nil, problem.NotFound.New("the tenant has no %q source named %q", provider, name)
 }
 
 // readSourceName reads the query parameter source. It ignores all other parameters, which belong to the provider.
@@ -421,7 +421,7 @@ func (req *request) countMismatch(s *fsm.Source, sent fsm.AcceptEvent, r *fsm.Re
 // encrypts the source's events. The adapter's field Certificates is not set yet.
 func (req *request) openSource(t *fsm.Tenant, s *fsm.Source) (webhook.Source, *envelope.DataKey, *problem.Problem) {
 	if len(t.DataKey) == 0 {
-		return webhook.Source{}, nil, problem.SourceNotReady.New("the tenant has no data key: give the source a secret")
+		return webhook.Source{}, nil, problem.SourceNotReady.New("the tenant has no data key yet; add a secret to the source")
 	}
 	key, p := req.dataKey(t.ID)
 	if p != nil {
@@ -573,7 +573,7 @@ func (req *request) problemOfWebhook(s *fsm.Source, err error) *problem.Problem 
 	case errors.Is(err, webhook.ErrInvalidSignature):
 		req.api.metrics.unsigned.WithLabelValues(providerLabel(s.Provider)).Inc()
 		req.api.invalidSignatures.Add(1)
-		return problem.InvalidSignature.New("the signature fits no secret of the source, or it is too old; nothing was accepted")
+		return problem.InvalidSignature.New("the signature matches no secret of the source, or it is too old; nothing was accepted")
 	case errors.Is(err, webhook.ErrUnreadable):
 		return problem.UnreadableWebhook.New("%s; nothing was accepted", adapterErrorText(err))
 	}
@@ -584,7 +584,7 @@ func (req *request) problemOfWebhook(s *fsm.Source, err error) *problem.Problem 
 	case errors.Is(err, webhook.ErrNotConfigured):
 		return problem.SourceNotReady.New("%s; nothing was accepted", adapterErrorText(err))
 	default:
-		return problem.Internal.New("the request failed inside the node; its log tells more")
+		return problem.Internal.New("internal error; see the node's log for details")
 	}
 }
 
@@ -612,21 +612,21 @@ func (req *request) problemOfEvent(s *fsm.Source, r *fsm.Result) *problem.Proble
 	case fsm.UsageLimitExceeded:
 		p := problem.OfResult(r, req.Date())
 		p.Meter = "events"
-		p.Detail = "the tenant's limit of " + strconv.FormatInt(r.Limit, 10) + " events per month is used up"
+		p.Detail = "the tenant has reached its limit of " + strconv.FormatInt(r.Limit, 10) + " events per month"
 		return p
 	case fsm.Conflict:
-		return problem.Busy.New("the filters of the source keep changing; send the webhook again")
+		return problem.Busy.New("the source's filters changed during the request; send the webhook again")
 	case fsm.NotFound:
-		return problem.NotFound.New("the source %q of %q is gone", s.Name, s.Provider)
+		return problem.NotFound.New("the source %s/%s no longer exists", s.Provider, s.Name)
 	default:
 		return problem.OfResult(r, req.Date())
 	}
 }
 
-// setParameterOnce checks the value of a query parameter, and stores it in dst. It refuses a parameter that is given twice.
+// setParameterOnce checks the value of a query parameter, and stores it in dst. It refuses a parameter that is specified twice.
 func setParameterOnce(dst *string, name, value string, limit int) *problem.Problem {
 	if *dst != "" {
-		return problem.InvalidField.New("%s is given twice", name)
+		return problem.InvalidField.New("%s is specified twice", name)
 	}
 	if fault := codec.TextFault(value, limit); fault != "" {
 		return problem.InvalidField.New("%s %s", name, fault)

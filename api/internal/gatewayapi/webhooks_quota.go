@@ -25,22 +25,22 @@ func (req *request) problemOfQuota(s *fsm.Source, r *fsm.Result) *problem.Proble
 		limit = fmt.Sprintf("the plan's %d stored bytes", r.Limit)
 	}
 
-	why := "undelivered events use up " + limit
+	why := "undelivered events have reached " + limit
 	if r.Source != nil {
-		why = fmt.Sprintf("its undelivered events (%d) use up its share of %s", r.Count, limit)
+		why = fmt.Sprintf("its undelivered events (%d) have reached its quota of %s", r.Count, limit)
 	}
 
 	subject := "the source"
 	accepted := "nothing was accepted"
 	if len(dir.Destinations(s)) > 1 {
-		subject = "a destination of the source"
-		accepted = "other destinations may have the event, and get it only once if it is sent again"
+		subject = "a destination of"
+		accepted = "other destinations may have the event, but a resend will not duplicate it"
 		if r.Source != nil {
-			subject = fmt.Sprintf("the destination %q of the source", r.Source.DestinationName())
+			subject = fmt.Sprintf("destination %q of", r.Source.DestinationName())
 		}
 	}
-	p := problem.EventsFull.New("%s %q of %q is full: %s; repair the destination, or replay or ignore events; %s",
-		subject, s.Name, s.Provider, why, accepted)
+	p := problem.EventsFull.New("the backlog of %s %s/%s is full: %s; fix the destination, or replay or ignore events; %s",
+		subject, s.Provider, s.Name, why, accepted)
 	p.Limit = r.Limit
 	return p
 }

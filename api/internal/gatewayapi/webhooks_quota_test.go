@@ -71,7 +71,7 @@ func TestFullSourceLeavesRoomForOthers(t *testing.T) {
 	for i := 0; w == nil || w.Code == 200; i++ {
 		w = g.Post(t, apitest.StripeRoute+"?source=eu", apitest.StripeEvent(fmt.Sprint("evt_", i), "x"))
 	}
-	want := fmt.Sprintf(`the source \"eu\" of \"stripe\" is full: its undelivered events (%d) use up its share of the plan's 200000 stored bytes`,
+	want := fmt.Sprintf(`the backlog of the source stripe/eu is full: its undelivered events (%d) have reached its quota of the plan's 200000 stored bytes`,
 		len(g.Events()))
 	if doc := apitest.WantProblem(t, w, problem.EventsFull); !strings.Contains(doc, want) {
 		t.Error(doc)

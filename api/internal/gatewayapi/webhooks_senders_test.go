@@ -145,8 +145,8 @@ func TestChallengeHeadersThatAreRejected(t *testing.T) {
 		{token, "Syllecta-Called-Url X-Forwarded-Challenge", "proxies add"},
 		{token, "x-pin X-Id X-Kind", "token or hmac uses"},
 		{signed, "X-Mac X-At X-Id X-Kind", "token or hmac uses"},
-		{token, "Host Content-Type User-Agent", "the nodes use"},
-		{token, "a:b", "not the name of a header"},
+		{token, "Host Content-Type User-Agent", "Syllecta reserves"},
+		{token, "a:b", "not a valid header name"},
 		{token, "X-Hook-Secret Validation-Token Smartsheet-Hook-Challenge X-AdobeSign-ClientId", ""},
 	} {
 		for j, header := range strings.Fields(c.headers) {

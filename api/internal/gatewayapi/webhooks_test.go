@@ -115,7 +115,7 @@ func TestWebhookToNobody(t *testing.T) {
 		}
 	}
 	doc := apitest.WantProblem(t, g.Post(t, apitest.StripeRoute+"?source=other", "{}"), problem.NotFound)
-	if !strings.Contains(doc, `no source of \"stripe\" named \"other\"`) {
+	if !strings.Contains(doc, `no \"stripe\" source named \"other\"`) {
 		t.Error(doc)
 	}
 	apitest.WantWebhookProblem(t, g.Post(t, "/v1/webhooks/stripe", "{}"), problem.InvalidAPIKey, "invalid api key")
@@ -163,7 +163,7 @@ func TestWebhookThatCannotBeRead(t *testing.T) {
 	g := apitest.NewGateway(t, nil)
 	before := appliedIndex(g.Node)
 	doc := apitest.WantWebhookProblem(t, g.Post(t, apitest.StripeRoute, `{"id":"a","id":"b"}`), problem.UnreadableWebhook, "unreadable webhook")
-	if !strings.Contains(doc, "a field is given twice") {
+	if !strings.Contains(doc, "duplicate field") {
 		t.Error(doc)
 	}
 	doc = apitest.WantWebhookProblem(t, g.Post(t, apitest.StripeRoute, `not JSON`), problem.UnreadableWebhook, "unreadable webhook")

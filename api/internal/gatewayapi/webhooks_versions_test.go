@@ -30,7 +30,7 @@ func TestDuplicateInAnotherAPIVersionWarns(t *testing.T) {
 
 	send("2026-03-25.dahlia", 1, apitest.CachedReceipt)
 	apitest.WantWarnings(t, g.Server, "/v1/warnings", apitest.AsTenant(g.Key),
-		"warning source_dropping: stripe/default gets events in two API versions, and has dropped one in 2026-03-25.dahlia as a duplicate of one "+
+		"warning source_dropping: stripe/default receives events in two API versions, and has dropped one in 2026-03-25.dahlia as a duplicate of one "+
 			"in 2025-09-30.clover: create a second source for the new version, and enable it once your service has switched")
 	b := apitest.SignedIn(t, g.Server, g.Key)
 	b.Want(b.Send("GET", apitest.SourcePages+"/src_stripe_default", nil), 200, "<code>2026-03-25.dahlia</code> was dropped")
@@ -51,7 +51,7 @@ func TestSlowFiltersAreNoLackOfALeader(t *testing.T) {
 	apitest.Ask[types.Source](t, g, "PATCH", apitest.SourcesPath+"/src_stripe_default", filter)
 	list := strings.Repeat(`"`+strings.Repeat("a", 30)+`",`, 600_000)
 	w := g.Post(t, apitest.StripeRoute, `{"id":"evt_1","type":"invoice.paid","list":[`+list+`""]}`)
-	if doc := apitest.WantProblem(t, w, problem.Busy); !strings.Contains(doc, "the request's time ran out") {
+	if doc := apitest.WantProblem(t, w, problem.Busy); !strings.Contains(doc, "the request timed out") {
 		t.Errorf("got %s, want the cause", doc)
 	}
 }

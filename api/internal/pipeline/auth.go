@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/internal/apikey"
+	"github.com/syllecta/syllecta/api/internal/phrase"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/internal/signin"
 	"github.com/syllecta/syllecta/api/types"
@@ -131,7 +132,8 @@ func (x *exchange) identify() *problem.Problem {
 		return x.admitSession(sessionOf(x.signedIn))
 	}
 	if x.route.Role == RoleAdmin && !x.s.HasAdminToken() {
-		return problem.Forbidden.New("the admin API is off: the node has no admin token configured; start it with --admin-token-file or --secrets-dir")
+		return problem.Forbidden.New("the admin API is disabled, because the node has no admin token; " +
+			"start it with --admin-token-file or --secrets-dir")
 	}
 	return x.checkCredentials(x.identifyByAny)
 }
@@ -194,12 +196,13 @@ func (x *exchange) identifyAdmin(secret string, present bool) *problem.Problem {
 	}
 	dir := x.node.Directory()
 	if key := dir.KeyByHash(x.s.hashKey(dir, secret)); key != nil && key.Good(x.ClusterMs()) {
-		return problem.Forbidden.New("a tenant's API key does not open the admin API")
+		return problem.Forbidden.New("the admin API requires the admin token, not a tenant's API key")
 	}
 	if present {
+		// The command line of every release searches for this phrase.
 		return problem.InvalidAPIKey.New("the cluster does not know this admin token; check SYLLECTA_ADMIN_TOKEN_FILE")
 	}
-	return problem.InvalidAPIKey.New("send the admin token as Authorization: Bearer …, and to this address itself: many clients drop the " +
+	return problem.InvalidAPIKey.New("send the admin token as Authorization: Bearer …, directly to this address: many clients drop the " +
 		"header when they follow a redirect")
 }
 
@@ -238,7 +241,8 @@ func (c *Caller) admit(dir *fsm.Directory, key *fsm.APIKey) *problem.Problem {
 		return refusedKey()
 	}
 	if !key.Good(c.ClusterMs()) { // only a client that has the key learns that it has expired
-		return problem.InvalidAPIKey.New("the API key expired on %s; create a new one", types.Date(time.UnixMilli(key.ExpiresAtMs)))
+		expiry := types.Date(time.UnixMilli(key.ExpiresAtMs))
+		return problem.InvalidAPIKey.New("the API key %s%s; create a new one", phrase.ExpiredOn, expiry)
 	}
 	c.principal = principal{role: RoleTenant, tenant: t, key: key}
 	return nil
@@ -298,7 +302,7 @@ func authorize(x *exchange) *problem.Problem {
 	if x.principal.key.Scopes&x.route.Lesser != 0 {
 		return nil
 	}
-	return problem.Forbidden.New("this call needs an API key with the scope %s; nothing was changed. With limits, %s is enough",
+	return problem.Forbidden.New("this call needs an API key with the scope %s; nothing was changed. For restricted use, %s is enough",
 		x.route.Scope, words.OneOf(x.route.Lesser.Names()))
 }
 

@@ -106,7 +106,7 @@ func TestAdminAuthentication(t *testing.T) {
 	off := apitest.NewServer(t, n, func(c *api.Config) { c.AdminToken = "" })
 	for _, credentials := range []string{apitest.AsAdmin, apitest.AsTenant(key), "Authorization: Bearer ", "X: y"} {
 		doc := apitest.WantProblem(t, apitest.Call(t, off, "GET", "/v1/admin/status", "", credentials), problem.Forbidden)
-		if !strings.Contains(doc, "no admin token configured") {
+		if !strings.Contains(doc, "the node has no admin token") {
 			t.Error(doc)
 		}
 	}

@@ -33,7 +33,7 @@ func checkContent(x *exchange) *problem.Problem {
 	}
 	for _, coding := range r.Header["Content-Encoding"] {
 		if coding != "" && !strings.EqualFold(coding, "identity") {
-			return problem.UnsupportedMediaType.New("the body must not be encoded; it is %q", coding)
+			return problem.UnsupportedMediaType.New("unsupported Content-Encoding %.64q; send the body without compression", coding)
 		}
 	}
 	if x.route.Ingress {
@@ -43,7 +43,7 @@ func checkContent(x *exchange) *problem.Problem {
 	case len(types) == 0:
 		return nil
 	case len(types) > 1:
-		return problem.UnsupportedMediaType.New("there are two Content-Type headers")
+		return problem.UnsupportedMediaType.New("the request has more than one Content-Type header")
 	case types[0] == "application/json" || acceptableType(types[0]):
 		return nil
 	default:
@@ -103,7 +103,7 @@ func (x *exchange) readBody() *problem.Problem {
 // readProblem converts the error of reading a body of at most limit bytes. It returns nil if err is nil.
 func (x *exchange) readProblem(err error, limit int64) *problem.Problem {
 	if errors.Is(err, errBodiesFull) {
-		return problem.Busy.New("too many requests of unknown clients are being read; nothing was changed")
+		return problem.Busy.New("the node is receiving too many unauthenticated requests; nothing was changed")
 	}
 	if errors.Is(err, errTenantFull) {
 		return tenantFull()
@@ -113,7 +113,7 @@ func (x *exchange) readProblem(err error, limit int64) *problem.Problem {
 	}
 	if err != nil {
 		x.err = err
-		return problem.InvalidJSON.New("the body could not be read to its end")
+		return problem.InvalidJSON.New("the request body could not be read completely")
 	}
 	return nil
 }
@@ -154,7 +154,7 @@ const (
 	smallAnonymousBytes    = 64 << 10
 )
 
-var errBodiesFull = errors.New("too many bytes of unknown clients are being read")
+var errBodiesFull = errors.New("too much unauthenticated request data is being received")
 
 // authenticated reports whether the client is known to be a tenant or the admin.
 func (x *exchange) authenticated() bool {
@@ -192,10 +192,10 @@ func (b *anonymousBody) Read(p []byte) (int, error) {
 // total.
 const maxTenantBytes = 256 << 20
 
-var errTenantFull = errors.New("too many bytes of the tenant are being read")
+var errTenantFull = errors.New("too much request data is being received from this tenant")
 
 func tenantFull() *problem.Problem {
-	return problem.Busy.New("too many large requests of this tenant are being read; nothing was changed")
+	return problem.Busy.New("the node is receiving too many large requests from this tenant; nothing was changed")
 }
 
 // countTenantBytes adds n bytes of the body to the tenant's usage. If they exceed the tenant's quota, it adds nothing and

@@ -68,8 +68,8 @@ func changesRecord(cmd fsm.Command) bool {
 
 func (c *Caller) auditBytesExceeded(r *fsm.Result) *problem.Problem {
 	c.s.metrics.limited.WithLabelValues(string(limitedChanges)).Inc()
-	p := problem.RateLimited.New("the tenant's keys have added %d bytes to the audit log today, which is all they may; nothing was "+
-		"changed. Replay many events by one request, or ask an admin", r.Limit)
+	p := problem.RateLimited.New("the tenant's API keys have reached their daily limit of %d bytes in the audit log; nothing was "+
+		"changed. Replay events in bulk rather than one by one, or ask an admin", r.Limit)
 	p.Limit = r.Limit
 	untilReset := time.UnixMilli(r.ResetAtMs).Sub(c.Date())
 	p.RetryAfter = max(untilReset.Truncate(time.Millisecond), time.Second)
@@ -163,7 +163,7 @@ func (c *Caller) CheckLevel(level uint32, field string) *problem.Problem {
 	}
 	for _, check := range c.node.Readiness() {
 		if check.Name == cluster.CheckApplied && !check.OK {
-			return problem.Busy.New("%s, so it does not know yet whether the cluster takes %s; nothing was changed", check.Detail, field)
+			return problem.Busy.New("%s, so it does not know yet whether the cluster supports %s; nothing was changed", check.Detail, field)
 		}
 	}
 	return problem.UpgradePending.New("%s needs feature level %d: upgrade all nodes first; nothing was changed", field, level)

@@ -61,7 +61,7 @@ type leaderResponse struct {
 	done           func()
 }
 
-func (r *leaderResponse) Error() string { return "the leader has responded: " + r.Status }
+func (r *leaderResponse) Error() string { return "the leader responded with " + r.Status }
 
 // IsResponse reports whether an error is meant for the client: it is a problem, or the leader's response.
 func IsResponse(err error) bool {
@@ -102,7 +102,7 @@ func (c *Caller) forward(ctx context.Context, leader cluster.Peer, f forwarding)
 		if c.ambiguous {
 			return responded, c.withoutResult()
 		}
-		return responded, problem.Busy.New("too many webhooks are on their way to the leader; nothing was accepted")
+		return responded, problem.Busy.New("too many webhooks are being forwarded to the leader; nothing was accepted")
 	}
 	resp := &leaderResponse{done: done}
 	defer func() {
@@ -155,7 +155,7 @@ func (c *Caller) logForwardError() {
 }
 
 // errDeposed ends a request to a node that no longer leads.
-var errDeposed = errors.New("another node leads now")
+var errDeposed = errors.New("the leader has changed")
 
 // roundTrip sends a request to the leader and returns its response, with the body still to be read.
 func (c *Caller) roundTrip(req *http.Request, leader cluster.Peer, f *forwarding) (*http.Response, error) {

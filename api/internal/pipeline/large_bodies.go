@@ -167,7 +167,8 @@ func (x *exchange) readLargeBody(counted, uncounted io.Reader, limit int64) (*pr
 	// the URL, can be verified only after the body has been read.
 	address := x.clientAddr()
 	if !x.s.largeSenders.Take(address, maxLargePerAddress) {
-		return problem.Busy.New("%d large webhooks from this address are being read; nothing was changed", maxLargePerAddress), nil
+		return problem.Busy.New("the node is already receiving %d large webhooks from this address; nothing was changed",
+			maxLargePerAddress), nil
 	}
 	defer x.s.largeSenders.Release(address)
 	if p := x.reserveLarge(ctx, share, size); p != nil {

@@ -127,7 +127,7 @@ func TestSlowLargeWebhookGivesWay(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer resp.Body.Close()
-	if doc, _ := io.ReadAll(resp.Body); !strings.Contains(string(doc), "could not be read to its end") {
+	if doc, _ := io.ReadAll(resp.Body); !strings.Contains(string(doc), "could not be read completely") {
 		t.Errorf("the slow sender got %d %s", resp.StatusCode, doc)
 	}
 }

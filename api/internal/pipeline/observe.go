@@ -105,5 +105,5 @@ func respondPanic(w http.ResponseWriter, _ *http.Request, v any) {
 	if x.status != 0 {
 		panic(http.ErrAbortHandler)
 	}
-	x.refuse(problem.Internal.New("the request failed inside the node; its log tells more"))
+	x.refuse(problem.Internal.New("the request failed unexpectedly; see the node's log for details"))
 }

@@ -15,8 +15,8 @@ func refuseOperator(rt *RouteInfo) *problem.Problem {
 	if rt.Role == RoleTenant {
 		needed = "an API key"
 	}
-	return problem.Forbidden.New("this needs %s: the operator token only serves doctor, cluster status and the Cluster page; "+
-		"nothing was changed", needed)
+	return problem.Forbidden.New("this request requires %s: the operator token works only for doctor, cluster status "+
+		"and the Cluster page; nothing was changed", needed)
 }
 
 // OperatorID returns the value that represents the operator token in a session's cookie. The value depends on the token, so

@@ -44,8 +44,8 @@ func TestOperatorOnEveryRoute(t *testing.T) {
 		byToken := httptest.NewRequest(rt.Method, path, nil)
 		byToken.Header.Set("Authorization", "Bearer "+testOperatorToken)
 		for refusal, r := range map[string]*http.Request{
-			"the operator token only serves": byToken,
-			problem.RedirectExpired.Code:     httptest.NewRequest(rt.Method, path+"?"+pipeline.TicketParameter+"="+ticket, nil),
+			"the operator token works only for": byToken,
+			problem.RedirectExpired.Code:        httptest.NewRequest(rt.Method, path+"?"+pipeline.TicketParameter+"="+ticket, nil),
 		} {
 			w := httptest.NewRecorder()
 			s.ServeHTTP(w, r)
@@ -108,10 +108,10 @@ func TestOperatorInTheBackoffice(t *testing.T) {
 func TestOperatorTokenIsChecked(t *testing.T) {
 	t.Parallel()
 	for want, c := range map[string]api.Config{
-		"shorter than":         {AdminToken: fakenode.AdminToken, OperatorToken: "short"},
-		"cannot be sent":       {AdminToken: fakenode.AdminToken, OperatorToken: "an operator token with spaces"},
-		"needs an admin token": {OperatorToken: testOperatorToken},
-		"the same as":          {AdminToken: fakenode.AdminToken, OperatorToken: fakenode.AdminToken},
+		"shorter than":                  {AdminToken: fakenode.AdminToken, OperatorToken: "short"},
+		"not allowed in a bearer token": {AdminToken: fakenode.AdminToken, OperatorToken: "an operator token with spaces"},
+		"requires an admin token":       {OperatorToken: testOperatorToken},
+		"the same as":                   {AdminToken: fakenode.AdminToken, OperatorToken: fakenode.AdminToken},
 	} {
 		if _, err := api.New(c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)

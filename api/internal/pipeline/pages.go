@@ -65,7 +65,7 @@ func (x *exchange) admitSignedIn(by *signin.Caller) *problem.Problem {
 		x.principal = principal{role: RoleAdmin, link: by.Link}
 		return nil
 	case x.route.Role == RoleAdmin:
-		return problem.Forbidden.New("this needs the admin token; nothing was changed")
+		return problem.Forbidden.New("this request requires the admin token; nothing was changed")
 	}
 
 	dir := x.node.Directory()

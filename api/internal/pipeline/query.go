@@ -42,7 +42,7 @@ func splitTicket(raw string) (rest, ticket string, p *problem.Problem) {
 	p = codec.EachParameter(raw, func(name, value string) *problem.Problem {
 		if name == ticketParameter {
 			if ticket != "" {
-				return problem.InvalidField.New("%s is given twice", name)
+				return problem.InvalidField.New("%s is specified twice", name)
 			}
 			ticket = value
 			return nil

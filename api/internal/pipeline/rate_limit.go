@@ -173,13 +173,13 @@ func (c *Caller) takeChange(cmd fsm.Command) error {
 		// tokens for changes, and so delay its own revocation.
 		if cmd.Session.State == fsm.SignedOut {
 			return c.TakeOfTenant(c.s.perSignOut, c.principal.tenant, changesPerSecond, 1, limitedChanges,
-				"a tenant's people sign out at most once per second, 60 times at once")
+				"sign-outs are limited to 1 per second for each tenant, with bursts of 60")
 		}
 	case fsm.PutSource:
 		// For the same reason, new listeners have a separate bucket: a crash loop must not delay the tenant's other changes.
 		if cmd.IfRevision == 0 && cmd.Source.Temporary() {
 			return c.TakeOfTenant(c.s.perListener, c.principal.tenant, changesPerSecond, 1, limitedChanges,
-				"a tenant's keys create temporary destinations at most once per second, 60 times at once")
+				"new temporary destinations are limited to 1 per second for each tenant, with bursts of 60")
 		}
 	case fsm.AuditTest: // this is part of a test, which has no such limit
 		return nil
@@ -189,7 +189,7 @@ func (c *Caller) takeChange(cmd fsm.Command) error {
 		return nil
 	}
 	return c.TakeOfTenant(c.s.perChanger, c.principal.tenant, changesPerSecond, 1, limitedChanges,
-		"a tenant's keys change its sources, its keys and itself at most once per second, 60 times at once")
+		"changes to a tenant's sources, API keys and settings are limited to 1 per second, with bursts of 60")
 }
 
 // searchesPerSecond limits how many pages of search results a tenant may request. Both searches in payloads and filtered
@@ -199,7 +199,7 @@ const searchesPerSecond = 20
 // TakeSearch takes a token for a page of a search. Records and events share the limit.
 func (c *Caller) TakeSearch(t *fsm.Tenant) error {
 	return c.TakeOfTenant(c.s.perSearcher, t, searchesPerSecond, 1, limitedSearches,
-		fmt.Sprintf("a tenant may ask for %d pages of searches per second", searchesPerSecond))
+		fmt.Sprintf("searches are limited to %d pages per second for each tenant", searchesPerSecond))
 }
 
 // listingsPerSecond limits how often a tenant's events and audit entries are listed, because each listing may read thousands
@@ -209,5 +209,5 @@ const listingsPerSecond = 20
 // TakeListing takes a token for a page of events or audit entries.
 func (c *Caller) TakeListing(t *fsm.Tenant) error {
 	return c.TakeOfTenant(c.s.perLister, t, listingsPerSecond, 1, limitedListings,
-		fmt.Sprintf("a tenant's events and audit entries are listed at most %d times per second", listingsPerSecond))
+		fmt.Sprintf("listing events and audit entries is limited to %d requests per second for each tenant", listingsPerSecond))
 }

@@ -146,12 +146,13 @@ func (req *Request) Tenant(ctx context.Context) (*fsm.Tenant, error) {
 		}
 		return t, nil
 	}
-	t := dir.TenantByName(req.params.ByName("tenant"))
-	if dir.DeletedTenant(req.params.ByName("tenant")) != nil {
-		return nil, problem.UnknownTenant.New("the tenant is deleted, which cannot be undone")
+	name := req.params.ByName("tenant")
+	t := dir.TenantByName(name)
+	if dir.DeletedTenant(name) != nil {
+		return nil, problem.UnknownTenant.New("the tenant %.64q was deleted, which cannot be undone", name)
 	}
 	if t == nil {
-		return nil, problem.UnknownTenant.New("no tenant has that slug or id")
+		return nil, problem.UnknownTenant.New("no tenant has the slug or id %s", problem.Quote(name))
 	}
 	return t, nil
 }

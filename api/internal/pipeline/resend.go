@@ -77,7 +77,7 @@ func (c *Caller) distrustsRefusal() bool {
 	return c.ambiguous && (c.resend == ResendRefusable || c.resend == ResendBatch)
 }
 
-const repeatClaim = "repeat the request, a claim with the same owner"
+const repeatClaim = "repeat the request, and use the same owner for a claim"
 
 // unknownOutcomeAdvice tells the client what to do if the outcome of its request is unknown.
 func (x *exchange) unknownOutcomeAdvice() string {
@@ -87,9 +87,9 @@ func (x *exchange) unknownOutcomeAdvice() string {
 	case x.resend.ifUnknown():
 		return "the request is safe to repeat"
 	case x.route.Stream:
-		return "the backup was restored if the audit log has a new entry cluster.restore; a second restore loses what was written since"
+		return "the backup was restored if the audit log has a new cluster.restore entry; restoring again discards all writes made since"
 	case strings.HasSuffix(x.route.Path, "/record"):
-		return "read the record before you repeat the request, which could end another client's lock"
+		return "read the record before you repeat the request, because it could remove another client's lock"
 	default:
 		return problem.CheckFirst
 	}

@@ -166,7 +166,7 @@ func respondNotFound(w http.ResponseWriter, r *http.Request) {
 			hint = "; did you mean " + meant + "?"
 		}
 	}
-	x.refuse(problem.NotFound.New("there is no such path%s", hint))
+	x.refuse(problem.NotFound.New("unknown path%s", hint))
 }
 
 // respondMethodNotAllowed removes OPTIONS from the Allow header. The router lists it, although it does not handle it.
@@ -175,5 +175,5 @@ func respondMethodNotAllowed(w http.ResponseWriter, _ *http.Request) {
 	methods = slices.DeleteFunc(methods, func(m string) bool { return m == http.MethodOptions })
 	allow := strings.Join(methods, ", ")
 	w.Header()["Allow"] = []string{allow}
-	w.(*exchange).refuse(problem.MethodNotAllowed.New("this path allows %s", allow))
+	w.(*exchange).refuse(problem.MethodNotAllowed.New("this path allows only %s", allow))
 }

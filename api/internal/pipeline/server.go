@@ -199,7 +199,7 @@ func (s *Server) shutdown(hs *http.Server) error {
 		}
 	}
 	if err := hs.Close(); err != nil {
-		return fmt.Errorf("closing connections that outlived the drain: %w", err)
+		return fmt.Errorf("closing connections that were still open after draining: %w", err)
 	}
 	return nil
 }
@@ -271,7 +271,7 @@ func pathFault(u *url.URL) *problem.Problem {
 		plain = p == clean || p == clean+"/"
 	}
 	if !plain {
-		return problem.NotFound.New("the path is not in its plain form")
+		return problem.NotFound.New("the path is not canonical; remove empty, . and .. segments, control characters and unnecessary escapes")
 	}
 	return nil
 }

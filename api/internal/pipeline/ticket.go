@@ -372,5 +372,5 @@ func (u *usedTickets) forgetExpired(now time.Time) {
 func period(issuedMs int64) int64 { return issuedMs / ticketLife.Milliseconds() }
 
 // redirectAdvice tells a client what to do if the address of a redirect is not valid any more.
-const redirectAdvice = "the address in a redirect takes one request, within 10 s; send the request to the first address " +
+const redirectAdvice = "a redirect URL is valid for one request within 10 s; send the request to the original URL " +
 	"again; nothing was changed"

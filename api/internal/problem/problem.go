@@ -63,6 +63,16 @@ func (k *Kind) NewLong(format string, args ...any) *Problem {
 	return &Problem{Kind: k, Detail: Clip(fmt.Sprintf(format, args...), maxLongDetail)}
 }
 
+// Quote quotes a rejected value for a detail. A value that is long enough to be a token or an API key is cut, because a user may
+// have pasted a secret into the wrong place, and errors end up in logs.
+func Quote(value string) string {
+	const shortestSecretBytes, shownBytes = 16, 8
+	if len(value) >= shortestSecretBytes {
+		value = Clip(value, shownBytes)
+	}
+	return strconv.Quote(value)
+}
+
 // Clip shortens s to at most n bytes, and then appends an ellipsis if it has removed something.
 func Clip(s string, n int) string {
 	if len(s) <= n {
@@ -171,14 +181,15 @@ func WholeSeconds(d time.Duration) string {
 // CheckFirst is advice that is right for any request with an unknown outcome.
 const CheckFirst = "check whether the change was made before you repeat the request"
 
-// OfError is the problem for an error of the node.
+// OfError is the problem for an error of the node. The Redis-compatible endpoint repeats the details of storage_full and internal in
+// its replies, which must stay the same in every release.
 func OfError(err error) *Problem {
 	var refusal *cluster.Refusal
 	switch {
 	case errors.As(err, &refusal):
 		return OfRefusal(refusal)
 	case errors.Is(err, cluster.ErrCursor):
-		return InvalidField.New("cursor is not valid, or not valid any more: begin without one")
+		return InvalidField.New("cursor is invalid or has expired; start again without a cursor")
 	case errors.Is(err, cluster.ErrOutcomeUnknown):
 		return UnknownOutcome(CheckFirst)
 	case errors.Is(err, cluster.ErrBusy):
@@ -222,11 +233,11 @@ func WithoutLeader() *Problem {
 func OfResult(r *fsm.Result, now time.Time) *Problem {
 	switch r.Outcome {
 	case fsm.LockLost:
-		return LockLost.New("the token holds no lock on this record; nothing was changed")
+		return LockLost.New("this token does not hold the lock on this record; nothing was changed")
 	case fsm.AlreadyCompleted:
-		return AlreadyCompleted.New("the record is completed with another value; nothing was changed")
+		return AlreadyCompleted.New("the record was already completed with a different result; nothing was changed")
 	case fsm.FingerprintMismatch:
-		p := FingerprintMismatch.New("the record belongs to a request with another fingerprint")
+		p := FingerprintMismatch.New("this key was already used for a request with a different fingerprint")
 		p.mismatch = r
 		return p
 	case fsm.UsageLimitExceeded:
@@ -251,10 +262,10 @@ func OfResult(r *fsm.Result, now time.Time) *Problem {
 	case fsm.NotFound:
 		return NotFound.New("the tenant or key does not exist")
 	case fsm.Conflict:
-		return Conflict.New("the slug or identifier is taken")
+		return Conflict.New("the slug or id is already in use")
 	case fsm.LimitReached:
-		return AtLimit(r.Limit, "the tenants, or the keys of this one, have reached their limit of %d", r.Limit)
+		return AtLimit(r.Limit, "the number of tenants, or of this tenant's API keys, has reached the limit of %d", r.Limit)
 	default:
-		return Internal.New("the command had an outcome that does not belong to it")
+		return Internal.New("the command had the unexpected outcome %d", r.Outcome)
 	}
 }

@@ -61,7 +61,7 @@ func (req *request) decodePart(part codec.Part, l limits, op *types.Operation) (
 		p = codec.Completion(part.Body, req.api.limits.maxTTLSeconds, l.maxBodyBytes, op.Save, req.http.Ignored())
 		p = cmp.Or(p, missingName(op.Save.Scope, op.Save.Key))
 		if p == nil && op.Save.Token == "" {
-			p = problem.MissingField.New("token is missing: without one, a save is not safe to repeat; use PUT /v1/record")
+			p = problem.MissingField.New("token is missing; a save without a token is not safe to repeat, so send it with PUT /v1/record")
 		}
 		return p
 	case codec.KindRenew:
@@ -71,7 +71,7 @@ func (req *request) decodePart(part codec.Part, l limits, op *types.Operation) (
 		op.Release, p = codec.HeldLock(part.Body, req.http.Ignored())
 		return cmp.Or(p, badLease(op.Release), missingName(op.Release.Scope, op.Release.Key))
 	default:
-		return problem.InvalidField.New("an operation is an object with exactly one of claim, save, renew and release")
+		return problem.InvalidField.New("each operation must be an object with exactly one of claim, save, renew and release")
 	}
 }
 

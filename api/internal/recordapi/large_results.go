@@ -67,7 +67,7 @@ func (c *caller) loadResults(ctx context.Context, calls []cluster.Call, results 
 		_, body := rec.Sizes()
 		if bodyBytes+body > pipeline.MaxBatchBodyBytes {
 			if tooLarge == nil {
-				tooLarge = problem.BodyTooLarge.New("the saved results together exceed %d bytes: ask for this record by itself",
+				tooLarge = problem.BodyTooLarge.New("the saved results together exceed %d bytes; request this record separately",
 					pipeline.MaxBatchBodyBytes)
 			}
 			refuse(i, tooLarge)

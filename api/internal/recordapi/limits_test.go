@@ -34,7 +34,7 @@ func TestPlanLimitsAtTheEdge(t *testing.T) {
 	}
 	proposed := len(n.Proposed())
 	long := `{"scope":"s","key":"k","ttlSeconds":3601}`
-	const detail = "ttlSeconds is not between 1 and 3600"
+	const detail = "ttlSeconds must be between 1 and 3600"
 	for _, c := range []struct {
 		method, target, body string
 		kind                 *problem.Kind

@@ -302,7 +302,7 @@ func locksRoute() pipeline.Route[*request] {
 
 func decodeLockOps(req *request, ops *[]LockOp) *problem.Problem {
 	if !req.Forwarded() {
-		return problem.NotFound.New("there is no such path")
+		return problem.NotFound.New("unknown path")
 	}
 	return readLockOps(req.http.Body(), ops)
 }

@@ -184,7 +184,7 @@ func TestReleaseLeavesALeaderThatHangs(t *testing.T) {
 	var log bytes.Buffer
 	p.FollowerAPI.Config.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	apitest.WantLocks(t, l, "outcome_unknown", apitest.LockOp(recordapi.LockRelease, "k"))
-	if !strings.Contains(log.String(), "another node leads now") {
+	if !strings.Contains(log.String(), "the leader has changed") {
 		t.Errorf("the wait ended with %s", &log)
 	}
 }

@@ -210,11 +210,11 @@ func (c *caller) peek(ctx context.Context, in *types.RecordQuery) (view fsm.View
 	}
 	view, receipt, stale := c.Node().ReadStale(id)
 	if stale.Failed {
-		return view, 0, problem.NoLeader.New("this node cannot read its results, and is stopping: ask another node")
+		return view, 0, problem.NoLeader.New("this node cannot read its results, and is stopping; try another node")
 	}
 	if !stale.Known || stale.Max > maxStaleness {
-		return view, 0, problem.NoLeader.New("this node has not caught up with a leader for more than an hour, or not since it started, and " +
-			"cannot tell whether the API key is still good: ask another node")
+		return view, 0, problem.NoLeader.New("this node has not caught up with a leader since it started or for more than an hour, so it " +
+			"cannot verify that the API key is still valid; try another node")
 	}
 	c.NoteReceipt(receipt)
 	return view, stale.Max, nil

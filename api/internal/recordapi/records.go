@@ -188,7 +188,7 @@ func idempotencyKey(h http.Header) (string, *problem.Problem) {
 		return "", nil
 	}
 	if len(values) > 1 {
-		return "", problem.InvalidField.New("the Idempotency-Key header is given twice")
+		return "", problem.InvalidField.New("the Idempotency-Key header is specified twice")
 	}
 	key := values[0]
 	if strings.HasPrefix(key, `"`) {

@@ -18,7 +18,7 @@ func recordFilterOf(in *types.LockQuery) (f fsm.RecordFilter, err error) {
 	f.SinceMs, _ = codec.ParseDateOrTime(in.Since, 0)
 	f.UntilMs, _ = codec.ParseDateOrTime(in.Until, 1)
 	if in.Until != "" && f.SinceMs >= f.UntilMs {
-		return f, problem.InvalidField.New("since is not before until")
+		return f, problem.InvalidField.New("since must be earlier than until")
 	}
 	if in.Status == "" {
 		return f, nil

@@ -249,8 +249,8 @@ func TestAppendClaimResult(t *testing.T) {
 		{fsm.Result{Outcome: fsm.Cached, Record: testRecord(`f"é`)},
 			`{"cached":true,"record":` + recordTextFingerprint + `}`},
 		{with(fsm.Result{Outcome: fsm.FingerprintMismatch, State: fsm.StateLapsed}), `{"type":"/docs/errors#fingerprint_mismatch",` +
-			`"title":"The key was used for another request","status":422,` +
-			`"detail":"the record belongs to a request with another fingerprint",` +
+			`"title":"Key was already used for a different request","status":422,` +
+			`"detail":"this key was already used for a request with a different fingerprint",` +
 			`"code":"fingerprint_mismatch","requestId":"id","fingerprint":"f\"é","state":"lapsed"}`},
 	} {
 		var out types.BatchResult

@@ -446,20 +446,20 @@ func TestListRecordsRefuses(t *testing.T) {
 	n, key := fakenode.New(t, "n1")
 	s := apitest.NewServer(t, n, nil)
 	for _, tt := range []struct{ query, words string }{
-		{"state=absent", "state is"},
+		{"state=absent", "state must be one of"},
 		{"state=", "state"},
-		{"limit=0", "limit is not an integer between 1 and 1000"},
-		{"limit=1001", "limit is not"},
-		{"limit=-1", "limit is not"},
-		{"limit=ten", "limit is not"},
+		{"limit=0", "limit must be an integer between 1 and 1000"},
+		{"limit=1001", "limit must be an integer"},
+		{"limit=-1", "limit must be an integer"},
+		{"limit=ten", "limit must be an integer"},
 		{"limit=99999", "limit"},
 		{"scope=" + strings.Repeat("x", fsm.MaxScopeBytes+1), "scope"},
 		{"cursor=" + strings.Repeat("x", 65), "cursor"},
 		{"state=completed&cursor=" + strings.Repeat("x", 2049), "cursor"},
 		{"state=completed&prefix=" + strings.Repeat("x", fsm.MaxKeyBytes+1), "prefix"},
 		{"state=completed&scope=%01webhook/1", "scope contains a control character"},
-		{"cursor=old", "cursor is not valid, or not valid any more"},
-		{"scope=a&scope=b", "scope is given twice"},
+		{"cursor=old", "cursor is invalid or has expired"},
+		{"scope=a&scope=b", "scope is specified twice"},
 	} {
 		w := apitest.Call(t, s, "GET", "/v1/records?"+tt.query, "", apitest.AsTenant(key))
 		body := w.Body.String()

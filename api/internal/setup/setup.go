@@ -32,7 +32,7 @@ const (
 func UnlessRaced(refusal func(*fsm.Result) *problem.Problem) func(*fsm.Result) *problem.Problem {
 	return func(r *fsm.Result) *problem.Problem {
 		if r.Outcome == fsm.Conflict {
-			return problem.Busy.New("another request has changed the same thing meanwhile; send this one again")
+			return problem.Busy.New("another request changed the same resource concurrently; retry this request")
 		}
 		return refusal(r)
 	}

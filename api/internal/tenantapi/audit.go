@@ -78,7 +78,7 @@ func showTenantAudit(ctx context.Context, req *request, in types.AuditQuery) (*t
 		return nil, err
 	}
 	if in.Tenant != "" && in.Tenant != t.Slug && in.Tenant != t.PublicID {
-		return nil, problem.InvalidField.New("tenant must be %s here, or be left out", t.Slug)
+		return nil, problem.InvalidField.New("tenant must be %s or be omitted", t.Slug)
 	}
 	// This request is rate-limited, because a search with few matches reads the entries of all tenants.
 	if err := req.TakeListing(t); err != nil {

@@ -58,7 +58,7 @@ func deleteRecords(ctx context.Context, req *request, in types.NewDeletion) (*ty
 	case in.Prefix == "" && !in.All:
 		return nil, problem.MissingField.New("prefix is missing; to delete the whole scope, set all")
 	case in.Prefix != "" && in.All:
-		return nil, problem.InvalidField.New("all selects the whole scope, so leave out either all or prefix")
+		return nil, problem.InvalidField.New("all cannot be combined with prefix, because it selects the whole scope")
 	}
 	t, err := req.Tenant(ctx)
 	if err != nil {
@@ -87,7 +87,7 @@ func deletionRefusal(r *fsm.Result) *problem.Problem {
 	case fsm.Deleted, fsm.OK:
 		return nil
 	case fsm.LimitReached:
-		return problem.AtLimit(r.Limit, "%d deletions are running, which is the limit: repeat the request when one is done; "+
+		return problem.AtLimit(r.Limit, "the limit of %d concurrent deletions has been reached; try again when one has finished; "+
 			"nothing was changed", r.Limit)
 	default:
 		return problem.UnknownTenant.New("the tenant was deleted")
@@ -116,7 +116,7 @@ func (req *request) deletionWhere(matches func(fsm.Deletion) bool) (*types.Delet
 	all := req.Node().Deletions()
 	at := slices.IndexFunc(all, matches)
 	if at < 0 {
-		return nil, problem.NotFound.New("no deletion has that id, or it ended long ago")
+		return nil, problem.NotFound.New("no deletion has that id, or it finished too long ago to be listed")
 	}
 
 	x := &all[at]

@@ -41,7 +41,7 @@ func TestDeleteRecords(t *testing.T) {
 	refused(problem.MissingField, `{"scope":"s"}`, "set all")
 	refused(problem.UnknownField, ann+`,"to":"2026-11-01T00:00:00Z"}`, "`to` is not a field")
 	refused(problem.InvalidField, `{"scope":"s","prefix":""}`, "prefix")
-	refused(problem.InvalidField, ann+`,"all":true}`, "either all or prefix")
+	refused(problem.InvalidField, ann+`,"all":true}`, "all cannot be combined with prefix")
 	refused(problem.InvalidField, `{"scope":"\u0001webhook/1","all":true}`, "scope")
 	for _, key := range []string{"ann/1", "ann/2", "bob/1"} {
 		apitest.Ask[types.Completed](t, g, "PUT", "/v1/record", `{"scope":"s","key":"`+key+`"}`)

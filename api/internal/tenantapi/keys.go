@@ -22,7 +22,7 @@ const allScopes = "*"
 func createKey(ctx context.Context, req *request, in types.NewKey) (*types.Key, error) {
 	cmd := keyFrom(&in)
 	if in.ExpiresAt != nil && (cmd.ExpiresAtMs <= req.ClusterMs() || cmd.ExpiresAtMs > fsm.MaxTimestampMs) {
-		return nil, problem.InvalidField.New("expiresAt is not in the future, or too far away")
+		return nil, problem.InvalidField.New("expiresAt is in the past or too far in the future")
 	}
 	if p := refuseEscalation(req.Key(), &cmd); p != nil {
 		return nil, p
@@ -65,9 +65,10 @@ func refuseEscalation(by *fsm.APIKey, k *fsm.CreateKey) *problem.Problem {
 	case by == nil:
 		return nil
 	case by.Scopes != 0 && (k.Scopes == 0 || !by.Scopes.Allows(k.Scopes)):
-		return problem.Forbidden.New("a key gives no more than it has: scopes must name some of %s", by.Scopes)
+		return problem.Forbidden.New("an API key cannot grant permissions that it does not have; scopes must be a subset of %s",
+			by.Scopes)
 	case by.ExpiresAtMs != 0 && (k.ExpiresAtMs == 0 || k.ExpiresAtMs > by.ExpiresAtMs):
-		return problem.Forbidden.New("a key makes none that outlives it: expiresAt must not be later than its own")
+		return problem.Forbidden.New("an API key cannot create a key that outlives it; set expiresAt no later than its own expiry")
 	default:
 		return nil
 	}
@@ -94,7 +95,8 @@ func revokeKey(ctx context.Context, req *request, _ struct{}) (*types.Key, error
 	}
 	id := req.Param("key")
 	if req.Key() != nil && req.Key().PublicID == id {
-		return nil, problem.Conflict.New("a key does not revoke itself, so that nobody is locked out by accident: use another one")
+		return nil, problem.Conflict.New("an API key cannot revoke itself, to prevent an accidental lockout; " +
+			"use another key or the admin token")
 	}
 	// Check here, so that only the id of an existing key is written to the Raft log.
 	if pipeline.KeyNamed(req.Node().Directory(), t.ID, id) == nil {

@@ -59,12 +59,12 @@ func TestKeysMalformed(t *testing.T) {
 		{"", `{"scopes":[]}`, problem.InvalidField, "scopes is empty"},
 		{"", `{"scopes":{}}`, problem.InvalidField, "scopes is not an array"},
 		{"", `{"scopes":"records:read"}`, problem.InvalidField, "scopes is not an array"},
-		{"", `{"scopes":["*"]}`, problem.InvalidField, "scopes[0] is none of"},
-		{"", `{"scopes":["all"]}`, problem.InvalidField, "scopes[0] is none of"},
-		{"", `{"scopes":[""]}`, problem.InvalidField, "scopes[0] is none of"},
-		{"", `{"scopes":["records:read","record:write"]}`, problem.InvalidField, "scopes[1] is none of"},
-		{"", `{"scopes":["records: read"]}`, problem.InvalidField, "scopes[0] is none of"},
-		{"", `{"scopes":["records:read","records:read"]}`, problem.InvalidField, "scopes has an element twice"},
+		{"", `{"scopes":["*"]}`, problem.InvalidField, "scopes[0] must be one of"},
+		{"", `{"scopes":["all"]}`, problem.InvalidField, "scopes[0] must be one of"},
+		{"", `{"scopes":[""]}`, problem.InvalidField, "scopes[0] must be one of"},
+		{"", `{"scopes":["records:read","record:write"]}`, problem.InvalidField, "scopes[1] must be one of"},
+		{"", `{"scopes":["records: read"]}`, problem.InvalidField, "scopes[0] must be one of"},
+		{"", `{"scopes":["records:read","records:read"]}`, problem.InvalidField, "scopes contains a duplicate element"},
 		{"", `{"scopes":[null]}`, problem.InvalidField, "scopes[0] is not a string"},
 		{"", `{"scopes":[1]}`, problem.InvalidField, "scopes[0] is not a string"},
 		{"", `{"scopes":[["records:read"]]}`, problem.InvalidField, "scopes[0] is not a string"},
@@ -72,14 +72,14 @@ func TestKeysMalformed(t *testing.T) {
 		{"", `{"scopes":["records:read",]}`, problem.InvalidJSON, ""},
 		{"", `{"scopes":["records:read" "usage:read"]}`, problem.InvalidJSON, ""},
 		{"", `{"expiresAt":1800000000}`, problem.InvalidField, "expiresAt is not a string"},
-		{"", `{"expiresAt":"2026-11-20T12:00:00Z"}`, problem.InvalidField, "expiresAt is not in the future"},
-		{"", `{"expiresAt":"1969-01-01T00:00:00Z"}`, problem.InvalidField, "expiresAt is not in the future"},
-		{"", `{"expiresAt":"9999-12-31T23:59:59-01:00"}`, problem.InvalidField, "expiresAt is not in the future, or too far"},
+		{"", `{"expiresAt":"2026-11-20T12:00:00Z"}`, problem.InvalidField, "expiresAt is in the past"},
+		{"", `{"expiresAt":"1969-01-01T00:00:00Z"}`, problem.InvalidField, "expiresAt is in the past"},
+		{"", `{"expiresAt":"9999-12-31T23:59:59-01:00"}`, problem.InvalidField, "expiresAt is in the past or too far"},
 		{"", `{"name":true}`, problem.InvalidField, "name is not a string"},
 	}
 	for _, text := range []string{"", "soon", "01/02/2030", "2030-02-30T00:00:00Z", "2030-01-01T24:00:00Z", "2030-01-01T00:00:60Z",
 		"10000-01-01T00:00:00Z", "2030-01-01T00:00:00+24:00"} {
-		all = append(all, codectest.Refusal{"", `{"expiresAt":"` + text + `"}`, problem.InvalidField, "expiresAt is not an instant"})
+		all = append(all, codectest.Refusal{"", `{"expiresAt":"` + text + `"}`, problem.InvalidField, "expiresAt is not a valid time"})
 	}
 	for _, r := range append(all, codectest.NotJSON[1:]...) { // no body at all is a key without a name
 		doc := apitest.WantProblem(t, apitest.Call(t, s, "POST", "/v1/admin/tenants/demo/keys", r.Body, apitest.AsAdmin), r.Kind)

@@ -76,13 +76,13 @@ func TestKeysGiveNoMoreThanTheyHave(t *testing.T) {
 		{all, `{"scopes":["records:write","admin:tenant"]}`, true, ""},
 		{some, `{"scopes":["records:read"]}`, true, ""},
 		{some, `{"scopes":["records:read","admin:tenant"],` + at(end) + `}`, true, ""},
-		{some, ``, false, "scopes must name some of records:read admin:tenant"},
-		{some, `{"scopes":["records:write"]}`, false, "scopes must name some of records:read admin:tenant"},
-		{some, `{"scopes":["records:read","events:read"]}`, false, "scopes must name some of"},
+		{some, ``, false, "scopes must be a subset of records:read admin:tenant"},
+		{some, `{"scopes":["records:write"]}`, false, "scopes must be a subset of records:read admin:tenant"},
+		{some, `{"scopes":["records:read","events:read"]}`, false, "scopes must be a subset of"},
 		{ends, `{` + at(end) + `}`, true, ""},
 		{ends, `{"scopes":["usage:read"],` + at(end-1) + `}`, true, ""},
-		{ends, ``, false, "expiresAt must not be later than its own"},
-		{ends, `{` + at(end+1) + `}`, false, "expiresAt must not be later than its own"},
+		{ends, ``, false, "set expiresAt no later than its own"},
+		{ends, `{` + at(end+1) + `}`, false, "set expiresAt no later than its own"},
 	} {
 		before := len(n.Directory().Keys(1))
 		w := apitest.Call(t, s, "POST", "/v1/keys", c.body, apitest.AsTenant(c.key))
@@ -114,7 +114,7 @@ func TestRevokingByATenantsKey(t *testing.T) {
 	n.AddKey("key_a", fsm.ScopeAdminTenant, 0)
 	n.Apply(fsm.CreateTenant{PublicID: "ten_2", Slug: "other"}, fsm.CreateKey{Tenant: 2, PublicID: "key_2", Hash: [32]byte{2}})
 	doc := apitest.WantProblem(t, apitest.Call(t, s, "DELETE", "/v1/keys/key_1", "", apitest.AsTenant(all)), problem.Conflict)
-	if !strings.Contains(doc, "a key does not revoke itself") {
+	if !strings.Contains(doc, "an API key cannot revoke itself") {
 		t.Error(doc)
 	}
 	var docs []string

@@ -45,7 +45,7 @@ func putPlan(ctx context.Context, req *request, in types.Plan) (*types.Plan, err
 		return nil, problem.InvalidField.New("the plan's name in the path %s", fault)
 	}
 	if in.Name != "" && in.Name != name {
-		return nil, problem.InvalidField.New("name in the body differs from the path")
+		return nil, problem.InvalidField.New("name in the body differs from the name in the path")
 	}
 	put := fsm.PutPlan{Plan: planFrom(name, &in)}
 	if level := put.RequiredLevel(); !req.Node().Directory().HasLevel(level) {
@@ -91,7 +91,9 @@ func (req *request) plan(ctx context.Context) (*fsm.Plan, error) {
 	return p, nil
 }
 
-func noSuchPlan() *problem.Problem { return problem.NotFound.New("there is no plan of that name") }
+func noSuchPlan() *problem.Problem {
+	return problem.NotFound.New("no plan has that name; list the plans with: syllecta plan list")
+}
 
 // planRefusal says why a plan was not changed or deleted.
 func planRefusal(r *fsm.Result) *problem.Problem {
@@ -101,15 +103,15 @@ func planRefusal(r *fsm.Result) *problem.Problem {
 	case r.Outcome == fsm.NotFound:
 		return noSuchPlan()
 	case r.Outcome == fsm.Conflict && r.Plan.Name == fsm.UnlimitedPlan:
-		return problem.Conflict.New("the plan %s is built in and stays as it is", r.Plan.Name)
+		return problem.Conflict.New("the plan %s is built in and cannot be changed or deleted", r.Plan.Name)
 	case r.Outcome == fsm.Conflict && r.Plan.Name == fsm.StarterPlan:
-		return problem.Conflict.New("the plan %s is built in and stays; its limits can be changed", r.Plan.Name)
+		return problem.Conflict.New("the plan %s is built in and cannot be deleted, but you can change its limits", r.Plan.Name)
 	case r.Outcome == fsm.Conflict:
-		return problem.Conflict.New("tenants have the plan %s; give them another one first", r.Plan.Name)
+		return problem.Conflict.New("the plan %s is in use; move its tenants to another plan first", r.Plan.Name)
 	case r.Outcome == fsm.LimitReached:
-		return problem.AtLimit(r.Limit, "the plans have reached their limit of %d", r.Limit)
+		return problem.AtLimit(r.Limit, "the limit of %d plans has been reached; delete a plan first", r.Limit)
 	default:
-		return problem.Internal.New("the command had an outcome that does not belong to it")
+		return problem.Internal.New("the command had the unexpected outcome %d", r.Outcome)
 	}
 }
 

@@ -82,9 +82,9 @@ func TestPlanConflictsSayWhy(t *testing.T) {
 		Command: fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "gold"}})
 	s := apitest.NewServer(t, n, nil)
 	for plan, detail := range map[string]string{
-		"unlimited": "the plan unlimited is built in and stays as it is",
-		"starter":   "the plan starter is built in and stays; its limits can be changed",
-		"gold":      "tenants have the plan gold; give them another one first",
+		"unlimited": "the plan unlimited is built in and cannot be changed or deleted",
+		"starter":   "the plan starter is built in and cannot be deleted, but you can change its limits",
+		"gold":      "the plan gold is in use; move its tenants to another plan first",
 	} {
 		doc := apitest.WantProblem(t, apitest.Call(t, s, "DELETE", plansPath+"/"+plan, "", apitest.AsAdmin), problem.Conflict)
 		if !strings.Contains(doc, `"detail":"`+detail+`"`) {
@@ -100,7 +100,7 @@ func TestPlanLimit(t *testing.T) {
 		n.Apply(fsm.PutPlan{Plan: fsm.Plan{Name: fmt.Sprint(i)}})
 	}
 	doc := apitest.WantProblem(t, apitest.Call(t, apitest.NewServer(t, n, nil), "PUT", plansPath+"/gold", `{}`, apitest.AsAdmin), problem.LimitReached)
-	if !strings.Contains(doc, `"limit":1000}`) || !strings.Contains(doc, "the plans have reached") {
+	if !strings.Contains(doc, `"limit":1000}`) || !strings.Contains(doc, "plans has been reached") {
 		t.Error(doc)
 	}
 }
@@ -116,12 +116,12 @@ func TestPlansMalformed(t *testing.T) {
 	}
 	all := []row{
 		{"gold", `{"name":"silver"}`, problem.InvalidField, "name in the body differs"},
-		{"gold", `{"name":"Gold"}`, problem.InvalidField, "name has a character"},
+		{"gold", `{"name":"Gold"}`, problem.InvalidField, "name may contain only"},
 		{"gold", `{"name":7}`, problem.InvalidField, "name is not a string"},
-		{"Gold", `{}`, problem.InvalidField, "the plan's name in the path has a character"},
-		{"a_b", `{}`, problem.InvalidField, "the plan's name in the path has a character"},
-		{"a.b", `{}`, problem.InvalidField, "the plan's name in the path has a character"},
-		{"%C3%A9", `{}`, problem.InvalidField, "the plan's name in the path has a character"},
+		{"Gold", `{}`, problem.InvalidField, "the plan's name in the path may contain only"},
+		{"a_b", `{}`, problem.InvalidField, "the plan's name in the path may contain only"},
+		{"a.b", `{}`, problem.InvalidField, "the plan's name in the path may contain only"},
+		{"%C3%A9", `{}`, problem.InvalidField, "the plan's name in the path may contain only"},
 		{strings.Repeat("a", fsm.MaxSlugBytes+1), `{}`, problem.InvalidField, "the plan's name in the path is not 1 to 64"},
 	}
 	for _, r := range codectest.NotJSON {
@@ -132,12 +132,19 @@ func TestPlansMalformed(t *testing.T) {
 		"maxTtlSeconds": fsm.MaxTTLMs / 1000, "maxBodyBytes": fsm.MaxBodyBytes, "monthlyEvents": fsm.MaxMonthlyClaims,
 		"eventRetentionDays": 3660, "payloadRetentionDays": 3660,
 	} {
-		for _, v := range []string{"-1", fmt.Sprint(most + 1), "1.5", "1e-3", `"1"`, "true", "[]", "99999999999999999999"} {
+		for _, v := range []string{"-1", fmt.Sprint(most + 1), "99999999999999999999"} {
+			detail := fmt.Sprintf("%s must be between 0 and %d, not %s", member, most, v)
+			all = append(all, row{"gold", fmt.Sprintf(`{%q:%s}`, member, v), problem.InvalidField, detail})
+		}
+		for _, v := range []string{"1.5", "1e-3", `"1"`, "true", "[]"} {
 			all = append(all, row{"gold", fmt.Sprintf(`{%q:%s}`, member, v), problem.InvalidField, member + " is not"})
 		}
 	}
-	for _, v := range []string{`""`, `"held"`, `"drop"`, `1`, `true`, `["hold"]`} {
-		all = append(all, row{"gold", `{"onExceed":` + v + `}`, problem.InvalidField, "onExceed is n"})
+	for _, v := range []string{`""`, `"held"`, `"drop"`} {
+		all = append(all, row{"gold", `{"onExceed":` + v + `}`, problem.InvalidField, "onExceed must be reject or hold"})
+	}
+	for _, v := range []string{`1`, `true`, `["hold"]`} {
+		all = append(all, row{"gold", `{"onExceed":` + v + `}`, problem.InvalidField, "onExceed is not a string"})
 	}
 	for _, c := range all {
 		doc := apitest.WantProblem(t, apitest.Call(t, s, "PUT", plansPath+"/"+c.name, c.body, apitest.AsAdmin), c.kind)
@@ -184,22 +191,26 @@ func TestPlansOfTenants(t *testing.T) {
 		if method == "PATCH" {
 			target, body = tenants+"/acme", `{"plan":"nosuch"}`
 		}
-		if doc := apitest.WantProblem(t, apitest.Call(t, s, method, target, body, apitest.AsAdmin), problem.InvalidField); !strings.Contains(doc, "plan is not") {
+		if doc := apitest.WantProblem(t, apitest.Call(t, s, method, target, body, apitest.AsAdmin), problem.InvalidField); !strings.Contains(doc, "plan does not exist") {
 			t.Errorf("%s: %s", method, doc)
 		}
 	}
 	for body, detail := range map[string]string{
-		`{"slug":"x","status":"suspended"}`: "status is not chosen", `{"slug":"x","status":"active"}`: "status is not chosen",
-		`{"slug":"x","plan":""}`: "plan is not 1 to 64", `{"slug":"x","plan":"A"}`: "plan has a character",
+		`{"slug":"x","status":"suspended"}`: "status cannot be set", `{"slug":"x","status":"active"}`: "status cannot be set",
+		`{"slug":"x","plan":""}`: "plan is not 1 to 64", `{"slug":"x","plan":"A"}`: "plan may contain only",
 		`{"slug":"x","plan":1}`: "plan is not a string", `{"slug":"x","plan":"` + strings.Repeat("p", 65) + `"}`: "plan is not 1",
 	} {
 		if doc := apitest.WantProblem(t, apitest.Call(t, s, "POST", tenants, body, apitest.AsAdmin), problem.InvalidField); !strings.Contains(doc, detail) {
 			t.Errorf("%s: %s", body, doc)
 		}
 	}
-	for _, status := range []string{`""`, `"activ"`, `"closed"`, `1`, `true`, `[]`} {
+	const unknown = "status must be active or suspended"
+	const noString = "status is not a string"
+	for status, detail := range map[string]string{
+		`""`: unknown, `"activ"`: unknown, `"closed"`: unknown, `1`: noString, `true`: noString, `[]`: noString,
+	} {
 		doc := apitest.WantProblem(t, apitest.Call(t, s, "PATCH", tenants+"/acme", `{"status":`+status+`}`, apitest.AsAdmin), problem.InvalidField)
-		if !strings.Contains(doc, "status is n") {
+		if !strings.Contains(doc, detail) {
 			t.Errorf("%s: %s", status, doc)
 		}
 	}

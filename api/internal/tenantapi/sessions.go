@@ -22,7 +22,7 @@ func signOutRoute() pipeline.Route[*request] {
 // signOut ends the session that makes the request, on all nodes.
 func signOut(ctx context.Context, req *request, _ struct{}) (*types.Done, error) {
 	if req.Session().ID == "" {
-		return nil, problem.NotFound.New("there is no such path")
+		return nil, problem.NotFound.New("unknown path")
 	}
 	if !req.KeepsSessions() { // below feature level 5, signing out only removes the browser's cookie
 		return &types.Done{OK: true}, nil

@@ -60,7 +60,7 @@ func (req *request) setUpTenant(ctx context.Context, t *fsm.Tenant, in *types.Se
 	if out.Action == setup.ActionNone {
 		return out, nil
 	}
-	if err := req.CheckLevelOf(tenantChangeFrom(0, in.Settings), "a setting of the tenant"); err != nil || in.DryRun {
+	if err := req.CheckLevelOf(tenantChangeFrom(0, in.Settings), "a tenant setting"); err != nil || in.DryRun {
 		return out, err
 	}
 	if t == nil {

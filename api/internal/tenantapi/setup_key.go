@@ -15,7 +15,7 @@ import (
 // checkSuppliedKey refuses an API key that apikey.New cannot have made. The cluster stores only a fast hash of each key, and
 // a fast hash is safe against guessing only if the key is random.
 func checkSuppliedKey(secret string) *problem.Problem {
-	const advice = "; make one with: syllecta key generate"
+	const advice = "; generate one with: syllecta key generate"
 	if !apikey.WellFormed(secret) || strings.Trim(secret[len(apikey.Prefix):], apikey.Alphabet) != "" {
 		return problem.InvalidField.New("secret is not an API key, which has %d characters, begins with %s and ends in a checksum%s",
 			apikey.Bytes, apikey.Prefix, advice)
@@ -49,7 +49,7 @@ func (req *request) setUpKey(ctx context.Context, t *fsm.Tenant, in *types.KeySe
 	}
 
 	if in.ExpiresAt != nil && (cmd.ExpiresAtMs <= now || cmd.ExpiresAtMs > fsm.MaxTimestampMs) {
-		return nil, problem.InvalidField.New("expiresAt is not in the future, or too far away")
+		return nil, problem.InvalidField.New("expiresAt is in the past or too far in the future")
 	}
 	available := fsm.MaxKeysPerTenant
 	var notes []string
@@ -60,8 +60,8 @@ func (req *request) setUpKey(ctx context.Context, t *fsm.Tenant, in *types.KeySe
 		// accept only below that limit.
 		available -= len(dir.Keys(t.ID))
 		if available <= 0 {
-			return nil, problem.Conflict.New("secret is not known, and may be that of a revoked key: the tenant has %d keys, "+
-				"including revoked and expired ones, and forgets those to make room; get a new secret from: "+
+			return nil, problem.Conflict.New("secret is unknown, and may belong to a revoked key: the tenant has %d keys, "+
+				"including revoked and expired ones, and those are evicted at this limit; get a new secret from: "+
 				"syllecta key create --tenant %s", fsm.MaxKeysPerTenant, t.Slug)
 		}
 		notes = sameNameNotes(dir, t, in.Name, now)
@@ -95,7 +95,7 @@ func existingKeyResult(old *fsm.APIKey, in *types.KeySetup, nowMs int64) *types.
 func sameNameNotes(dir *fsm.Directory, t *fsm.Tenant, name string, nowMs int64) (notes []string) {
 	for _, k := range dir.Keys(t.ID) {
 		if k.Good(nowMs) && k.Name == name {
-			notes = append(notes, "an earlier key of this name stays valid until: syllecta key revoke --tenant "+t.Slug+" "+k.PublicID)
+			notes = append(notes, "an older key with this name is valid until you run: syllecta key revoke --tenant "+t.Slug+" "+k.PublicID)
 		}
 	}
 	return notes
@@ -108,9 +108,9 @@ func compareKey(old *fsm.APIKey, t *fsm.Tenant, cmd *fsm.CreateKey, in *types.Ke
 	case t == nil || old.Tenant != t.ID:
 		return problem.Conflict.New("secret is an API key of another tenant%s", advice)
 	case old.RevokedAtMs != 0:
-		return problem.Conflict.New("secret is that of %s, which was revoked%s", old.PublicID, advice)
+		return problem.Conflict.New("secret belongs to the revoked key %s%s", old.PublicID, advice)
 	case old.Name != cmd.Name:
-		return problem.Conflict.New("name cannot be changed, and %s is called %q%s", old.PublicID, old.Name, advice)
+		return problem.Conflict.New("name cannot be changed, and %s is already named %q%s", old.PublicID, old.Name, advice)
 	case in.Scopes != nil && old.Scopes != cmd.Scopes:
 		return problem.Conflict.New("scopes cannot be changed, and %s has %s%s", old.PublicID, strings.Join(keyOf(old).Scopes, ", "), advice)
 	case in.ExpiresAt != nil && old.ExpiresAtMs != cmd.ExpiresAtMs:

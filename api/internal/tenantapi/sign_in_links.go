@@ -35,7 +35,7 @@ func createSignInLink(ctx context.Context, req *request, in types.NewSignInLink)
 		return nil, err
 	}
 	if req.Role() == pipeline.RoleTenant && req.Link() != "" {
-		return nil, problem.Forbidden.New("a session that began with a link makes no others: use an API key")
+		return nil, problem.Forbidden.New("a session that began with a sign-in link cannot create links; use an API key")
 	}
 	if err := req.RequireLevelOfScopes(ctx, in.Scopes); err != nil {
 		return nil, err
@@ -71,7 +71,7 @@ func (req *request) setLinkTenant(link *backoffice.Link, in *types.NewSignInLink
 	switch {
 	case req.Role() == pipeline.RoleTenant:
 		if in.Tenant != "" && in.Tenant != req.OwnTenant().Slug {
-			return problem.Forbidden.New("an API key makes links for its own tenant only")
+			return problem.Forbidden.New("an API key can create links only for its own tenant")
 		}
 		own := req.Key().Scopes
 		wanted := cmp.Or(pipeline.ScopesOf(in.Scopes), own)
@@ -83,11 +83,11 @@ func (req *request) setLinkTenant(link *backoffice.Link, in *types.NewSignInLink
 	case in.Tenant != "":
 		t := req.Node().Directory().TenantByName(in.Tenant)
 		if t == nil {
-			return problem.UnknownTenant.New("no tenant has that slug or id")
+			return problem.UnknownTenant.New("no tenant has the slug or id %s", problem.Quote(in.Tenant))
 		}
 		link.Tenant = t.Slug
 	case in.Scopes != nil:
-		return problem.InvalidField.New("scopes are those of a tenant's link: name the tenant, too")
+		return problem.InvalidField.New("scopes applies only to a tenant's link; specify tenant as well")
 	}
 	return nil
 }
@@ -101,7 +101,7 @@ func (req *request) setDefaultLinkScopes(link *backoffice.Link) *problem.Problem
 	}
 	link.Scopes = (scopes &^ fsm.ScopeAdminTenant).Names()
 	if link.Scopes == nil {
-		return problem.InvalidField.New("scopes is needed: this API key has only %s, which a link gives only if it is named", scopes)
+		return problem.InvalidField.New("scopes is required: this API key has only %s, which a link does not grant by default", scopes)
 	}
 	return nil
 }
@@ -125,9 +125,9 @@ func listSignInLinks(ctx context.Context, req *request, in types.SignInLinkQuery
 	switch t := dir.TenantByName(in.Tenant); {
 	case in.Tenant == "":
 	case of != 0 && (t == nil || t.ID != of):
-		return nil, problem.Forbidden.New("an API key lists the links of its own tenant only")
+		return nil, problem.Forbidden.New("an API key can list only its own tenant's links")
 	case t == nil:
-		return nil, problem.UnknownTenant.New("no tenant has that slug or id")
+		return nil, problem.UnknownTenant.New("no tenant has the slug or id %s", problem.Quote(in.Tenant))
 	default:
 		of = t.ID
 	}
@@ -156,7 +156,7 @@ func endSignInLink(ctx context.Context, req *request, in types.SignInLinkUse) (*
 		}
 	}
 	if len(id) > fsm.MaxNameBytes {
-		return nil, problem.NotFound.New("no link has such an id")
+		return nil, problem.NotFound.New("no link has that id")
 	}
 	if err := req.CatchUp(ctx); err != nil {
 		return nil, err
@@ -166,17 +166,17 @@ func endSignInLink(ctx context.Context, req *request, in types.SignInLinkUse) (*
 	// endsAtMs can replace it, because no link can be valid beyond that time.
 	endsAtMs := req.ClusterMs() + (maxLinkLife + maxClockDifference).Milliseconds()
 	var cmd fsm.Command = fsm.UseLink{ID: id, Tenant: req.TenantID(), Name: in.Name, EndsAtMs: endsAtMs}
-	conflict := "the link was used before; ending its session needs feature level 5, so finish the upgrade"
+	conflict := "the link was already used; ending its session needs feature level 5, so finish the upgrade"
 	if req.KeepsSessions() {
 		cmd = req.linkEnding(id, in.Name)
-		conflict = "the link and its session have ended before"
+		conflict = "the link and its session have already ended"
 	}
 	_, err := req.Commit(ctx, cmd, func(r *fsm.Result) *problem.Problem {
 		switch r.Outcome {
 		case fsm.Conflict:
 			return problem.Conflict.New("%s", conflict)
 		case fsm.LimitReached:
-			return problem.LimitReached.New("%d links were used within a day; sign in with a key", r.Limit)
+			return problem.LimitReached.New("the limit of %d sign-in links per day has been reached; sign in with an API key", r.Limit)
 		default:
 			return nil
 		}

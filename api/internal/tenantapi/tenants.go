@@ -61,7 +61,7 @@ func listTenants(ctx context.Context, req *request, in types.TenantQuery) (*type
 	after := tenantPosition{claims: math.MaxInt64}
 	if in.Cursor != "" {
 		if _, err := fmt.Sscanf(in.Cursor, cursorFormat+"\n", &after.claims, &after.id); err != nil {
-			return nil, problem.InvalidField.New("cursor is not the nextCursor of a list with this sort")
+			return nil, problem.InvalidField.New("cursor is invalid; use the nextCursor of a list with the same sort")
 		}
 	}
 	if err := req.CatchUp(ctx); err != nil {
@@ -125,7 +125,7 @@ func showTenant(ctx context.Context, req *request, _ struct{}) (*types.Tenant, e
 // updateOwnTenant updates the API key's own tenant. An API key can change only `payloadPolicy` and `auditKeys`.
 func updateOwnTenant(ctx context.Context, req *request, in types.TenantChange) (*types.Tenant, error) {
 	if in.Name != nil || in.MonthlyClaims != nil || in.Plan != nil || in.Status != nil {
-		return nil, problem.Forbidden.New("only payloadPolicy and auditKeys can be changed with an API key; all else needs the admin token")
+		return nil, problem.Forbidden.New("an API key can change only payloadPolicy and auditKeys; other fields require the admin token")
 	}
 	return updateTenant(ctx, req, in)
 }
@@ -201,7 +201,7 @@ func tenantRefusal(r *fsm.Result) *problem.Problem {
 	case fsm.OK, fsm.TenantCreated:
 		return nil
 	case fsm.NotFound:
-		return problem.InvalidField.New("plan is not the name of a plan")
+		return problem.InvalidField.New("plan does not exist; list the plans with: syllecta plan list")
 	default:
 		return problemOfTenant(r)
 	}

@@ -61,9 +61,9 @@ func daysOf(in *types.UsageQuery, now time.Time) (dayRange, *problem.Problem) {
 	r := dayRange{fsm.DayOf(from.UnixMilli()), fsm.DayOf(to.UnixMilli())}
 	switch {
 	case r.from > r.to:
-		return r, problem.InvalidField.New("from is after to")
+		return r, problem.InvalidField.New("from must not be later than to")
 	case r.to-r.from >= fsm.MaxUsageDays:
-		return r, problem.InvalidField.New("from … to are more than %d days", fsm.MaxUsageDays)
+		return r, problem.InvalidField.New("from and to must not span more than %d days", fsm.MaxUsageDays)
 	}
 	return r, nil
 }

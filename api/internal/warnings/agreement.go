@@ -20,7 +20,7 @@ func (v *clusterView) settingsDiffer() (found []types.Warning) {
 func (v *clusterView) secretsDiffer() (found []types.Warning) {
 	for _, s := range cluster.UnequalSecrets(v.Nodes) {
 		found = append(found, types.Warning{
-			Target: s.Name, Text: "The nodes differ in the " + s.Name + ": " + valuesByNode(s),
+			Target: s.Name, Text: "The nodes do not have the same " + s.Name + ": " + valuesByNode(s),
 			Action: "give all nodes the same file; " + runbook("tasks/keys.md"),
 		})
 	}
@@ -45,7 +45,7 @@ func (v *clusterView) nodeCloned() (found []types.Warning) {
 		if id := v.Nodes[i].ID; len(addresses[id]) > 1 {
 			found = append(found, types.Warning{
 				Severity: failsNow, Target: id,
-				Text:   id + " runs at " + listed(addresses[id]) + " at the same time: was its machine cloned?",
+				Text:   id + " is running at " + listed(addresses[id]) + " at the same time: was its machine cloned?",
 				Action: "stop the copy now, then " + runbook("emergencies/cloned-machine.md"),
 			})
 		}
@@ -54,14 +54,14 @@ func (v *clusterView) nodeCloned() (found []types.Warning) {
 }
 
 // chooseCluster is the advice in the warnings which say that two clusters exist after a recovery.
-var chooseCluster = "decide which cluster stays; " + runbook("emergencies/two-clusters.md")
+var chooseCluster = "decide which cluster to keep; " + runbook("emergencies/two-clusters.md")
 
 // twoClusters warns of rivals, which are running nodes of a second cluster that a recovery has split from this one.
 func (v *clusterView) twoClusters() []types.Warning {
 	rivals := cluster.Rivals(v.Nodes)
 	return warnIf(len(rivals) > 0, types.Warning{
 		Severity: failsNow, Action: chooseCluster,
-		Text: "Two clusters run since a recovery, so a key may run twice. The other one has " + listed(rivals),
+		Text: "Two clusters are running after a recovery, so work may run twice. The other cluster includes " + listed(rivals),
 	})
 }
 

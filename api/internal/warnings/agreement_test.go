@@ -33,12 +33,12 @@ func TestWarningOfAClone(t *testing.T) {
 		m[2].Clones = m[1].Clones
 	})
 	n.want(t,
-		"error node_cloned: n1 runs at 10.0.0.1:4100 and 10.0.0.9:4100 at the same time: was its machine cloned?")
+		"error node_cloned: n1 is running at 10.0.0.1:4100 and 10.0.0.9:4100 at the same time: was its machine cloned?")
 }
 
 func TestWarningOfUnequalSecrets(t *testing.T) {
 	t.Parallel()
-	const start = "warning secrets_differ: The nodes differ in the admin token: one on n1 and n2; "
+	const start = "warning secrets_differ: The nodes do not have the same admin token: one on n1 and n2; "
 	token := func(under, value string) cluster.SecretPrints {
 		return cluster.SecretPrints{Under: under, ByName: map[string]string{"admin token": value}}
 	}

@@ -47,7 +47,8 @@ func (v *tenantView) whyUnmatched(s *fsm.Source, a fsm.AwaitingEvents) (text, ac
 
 	recentMs := max(changedAtMs, v.now.Add(-recentMatch).UnixMilli())
 	if a.LastDroppedAtMs > recentMs && a.LastTakenAtMs < recentMs {
-		return "drops every recent payload under metadata_only: no destination takes the events; correct the event types or filters",
+		return "has discarded all recent payloads under metadata_only, because no destination matches the events; " +
+				"correct the event types or filters",
 			v.command("events list --status unmatched") + "\n" + v.command("source destination list "+name)
 	}
 
@@ -55,7 +56,7 @@ func (v *tenantView) whyUnmatched(s *fsm.Source, a fsm.AwaitingEvents) (text, ac
 	if newest == nil {
 		return "", ""
 	}
-	kept := "keeps " + words.Count(a.Count, "event", "events") + " for a replay"
+	kept := "has " + words.Count(a.Count, "event", "events") + " awaiting replay"
 	replay := func(status string) string {
 		return v.command(fmt.Sprintf("events replay --status %s --provider %s --source %s", status, s.Provider, s.Name))
 	}
@@ -65,13 +66,13 @@ func (v *tenantView) whyUnmatched(s *fsm.Source, a fsm.AwaitingEvents) (text, ac
 
 	switch {
 	case !slices.ContainsFunc(destinations, func(d *fsm.Source) bool { return d.CallbackURL != "" }):
-		return "has no URL, and " + kept, v.command("source update "+name+" --callback-url URL") + "\n" + replay("unmatched")
+		return "has no destination URL, and " + kept, v.command("source update "+name+" --callback-url URL") + "\n" + replay("unmatched")
 	case !newest.Unmatched():
 		return kept + ": the tenant was suspended", replay("ignored")
 	case changedSinceNewest && slices.ContainsFunc(v.dir.Takers(s, newest.Kind(), nil), unfiltered):
-		return fmt.Sprintf("%s: a destination takes %q by now", kept, newest.Type), replay("unmatched")
+		return fmt.Sprintf("%s: a destination now matches %q", kept, newest.Type), replay("unmatched")
 	case noRecentMatch || onlyUnmatchedSinceChange:
-		text = fmt.Sprintf("%s: no destination takes any recent event, such as %q; correct the event types or filters",
+		text = fmt.Sprintf("%s: no destination matches any recent event, such as %q; correct the event types or filters",
 			kept, newest.Type)
 		action = v.command("source destination list "+name) + "\n" +
 			v.command("source destination update "+name+" NAME --event-types PATTERN") + "\n" +

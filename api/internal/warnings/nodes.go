@@ -130,7 +130,8 @@ func (v *clusterView) noLeader() []types.Warning {
 	d := v.node.LeaderlessFor()
 	w := types.Warning{
 		Severity: failsNow, Since: types.Time{Time: v.now.Add(-d)},
-		Text: "No node has led for " + types.Roughly(d) + ": nothing can be written", Action: runbook("emergencies/majority-lost.md"),
+		Text:   "The cluster has had no leader for " + types.Roughly(d) + ": nothing can be written",
+		Action: runbook("emergencies/majority-lost.md"),
 	}
 	var superseded []string
 	for i := range v.Nodes {
@@ -148,7 +149,7 @@ func (v *clusterView) noLeader() []types.Warning {
 func (v *clusterView) stateDiffers() []types.Warning {
 	return warnIf(v.StateDiffersFrom != "", types.Warning{
 		Severity: failsNow, Target: v.StateDiffersFrom,
-		Text:   v.StateDiffersFrom + " has another state than " + v.NodeID + ": one is damaged",
+		Text:   v.StateDiffersFrom + " has different data than " + v.NodeID + ": one of them is damaged",
 		Action: runbook("emergencies/damaged-data.md"),
 	})
 }
@@ -162,7 +163,7 @@ func (v *clusterView) deliveriesHeld() []types.Warning {
 
 func (v *clusterView) noFailureTolerance() []types.Warning {
 	return warnIf(v.LeaderID != "" && v.Voters > 1 && v.FailureTolerance < 1, types.Warning{
-		Text:   fmt.Sprintf("No node may fail now: %d of %d voters are healthy", v.HealthyVoters, v.Voters),
+		Text:   fmt.Sprintf("The cluster cannot tolerate a node failure: %d of %d voters are healthy", v.HealthyVoters, v.Voters),
 		Action: "syllecta cluster status",
 	})
 }
@@ -179,7 +180,7 @@ func (v *clusterView) nodeDown() (found []types.Warning) {
 			w.Since = types.Time{Time: v.now.Add(-n.LastSeen)}
 		case !n.Healthy && n.Voter && v.LeaderID != "":
 			w.Severity = failsSoon
-			w.Text = n.ID + " does not keep up with the leader"
+			w.Text = n.ID + " is falling behind the leader"
 			w.Action = "syllecta cluster status --watch"
 		default:
 			continue
@@ -193,7 +194,7 @@ func (v *clusterView) nodeDown() (found []types.Warning) {
 func (v *clusterView) restartCommands(n *cluster.NodeStatus) string {
 	commands := v.supervisor.AdviceFor(n.RaftAddr, n.HTTPURL).Commands()
 	if len(commands) == 0 {
-		return "read its log, and start it again as you did before"
+		return "check the node's log, then start it with the same command as before"
 	}
 	return strings.Join(commands, "\n")
 }
@@ -206,7 +207,7 @@ func (v *clusterView) clockOff(n *cluster.NodeStatus) (text string, fails bool) 
 		return "", false
 	}
 	if offset := n.ClockOffset - reference.ClockOffset; offset.Abs() > maxClockOffset {
-		text = fmt.Sprintf("has a clock that differs by %+.1f s from that of %s", offset.Seconds(), reference.ID)
+		text = fmt.Sprintf("has a clock offset of %+.1f s relative to %s", offset.Seconds(), reference.ID)
 	}
 	return text, false
 }
@@ -227,7 +228,7 @@ func (v *clusterView) elections() []types.Warning {
 	count := cluster.RecentElections(v.node.Rates(), v.now)
 	return warnIf(count > maxElections, types.Warning{
 		Count:  count,
-		Text:   fmt.Sprintf("%d elections in %s: are processors or disks starved?", count, types.Roughly(cluster.FactsWindow)),
+		Text:   fmt.Sprintf("%d elections in %s: are the CPUs or disks overloaded?", count, types.Roughly(cluster.FactsWindow)),
 		Action: runbook("emergencies/slow-cluster.md"),
 	})
 }
@@ -237,9 +238,9 @@ func (*clusterView) memoryLow(n *cluster.NodeStatus) (text string, fails bool) {
 	uses := fmt.Sprintf("uses %d of its %d MiB of memory, and ", m.Used>>20, m.Budget>>20)
 	switch {
 	case n.Room.MemoryFull:
-		text = uses + "has no room for new claims"
+		text = uses + "is rejecting new claims"
 	case m.Reaches(cluster.MemoryLowPercent):
-		text = uses + fmt.Sprintf("refuses claims at %d %%", cluster.MemoryFullPercent)
+		text = uses + fmt.Sprintf("will reject claims at %d %%", cluster.MemoryFullPercent)
 	}
 	return text, n.Room.MemoryFull
 }
@@ -247,10 +248,10 @@ func (*clusterView) memoryLow(n *cluster.NodeStatus) (text string, fails bool) {
 // diskLow compares a node's free disk space with its floor, below which the node refuses new work.
 func (*clusterView) diskLow(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.Room.DiskFull && n.DiskFree >= n.DiskFloor {
-		return "has run out of disk space, and refuses claims until it has its reserve back", true
+		return "has run out of disk space, and rejects claims until its disk reserve is restored", true
 	}
 	if n.DiskFree < cluster.DiskLowFloors*n.DiskFloor {
-		text = fmt.Sprintf("has %d MiB of free disk space, and refuses claims below %d MiB", n.DiskFree>>20, n.DiskFloor>>20)
+		text = fmt.Sprintf("has %d MiB of free disk space, and rejects claims below %d MiB", n.DiskFree>>20, n.DiskFloor>>20)
 	}
 	return text, n.DiskFree < n.DiskFloor
 }
@@ -259,7 +260,8 @@ func (v *clusterView) noSpaceForCopy(n *cluster.NodeStatus) (text string, fails 
 	lacks := n.StoreBytes + n.DiskFloor - n.DiskFree
 	if lacks > 0 && n.StoreBytes > 0 && len(v.Nodes) > 1 {
 		lacksMiB := (lacks-1)>>20 + 1 // rounded up
-		text = fmt.Sprintf("lacks %d MiB of disk space for a second copy of its data, which it needs after a long absence", lacksMiB)
+		text = fmt.Sprintf("needs %d MiB more disk space for a second copy of its data, in order to catch up after a long downtime",
+			lacksMiB)
 	}
 	return text, false
 }
@@ -273,7 +275,7 @@ func (*clusterView) snapshotsFailing(n *cluster.NodeStatus) (text string, fails 
 
 func (*clusterView) filesUnusable(n *cluster.NodeStatus) (text string, fails bool) {
 	if len(n.UnusableFiles) > 0 {
-		text = "would not start again: " + strings.Join(n.UnusableFiles, "; ")
+		text = "would fail to restart: " + strings.Join(n.UnusableFiles, "; ")
 	}
 	return text, false
 }
@@ -292,7 +294,7 @@ func (v *clusterView) kekMissing(n *cluster.NodeStatus) (text string, fails bool
 	}
 	locked = max(locked, n.LockedTenants)
 	if locked > 0 {
-		text = "lacks the key-encryption key for the webhooks of " + words.Count(locked, "tenant", "tenants")
+		text = "is missing the key-encryption key for the webhooks of " + words.Count(locked, "tenant", "tenants")
 	}
 	slices.Sort(lacks)
 	if len(lacks) > 0 {
@@ -319,14 +321,14 @@ func (v *clusterView) tenantsByKEK() map[string]int64 {
 
 func (*clusterView) slowDisk(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.StoreP99 > maxStoreLatency {
-		text = fmt.Sprintf("has a slow disk: 1 of 100 writes takes %d ms or more", n.StoreP99.Milliseconds())
+		text = fmt.Sprintf("has a slow disk: 1 %% of writes take %d ms or more", n.StoreP99.Milliseconds())
 	}
 	return text, false
 }
 
 func (*clusterView) slowCommits(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.CommitP99 > maxCommitLatency {
-		text = fmt.Sprintf("commits slowly: 1 of 100 log entries takes %d ms or more", n.CommitP99.Milliseconds())
+		text = fmt.Sprintf("commits slowly: 1 %% of log entries take %d ms or more", n.CommitP99.Milliseconds())
 	}
 	return text, false
 }
@@ -339,7 +341,7 @@ func (v *clusterView) certificateEnds(n *cluster.NodeStatus) (text string, fails
 	case left <= 0:
 		return "has " + which + " that expired " + types.Roughly(-left) + " ago", true
 	default:
-		return "has " + which + " that ends in " + types.Roughly(left), left < certificateUrgency
+		return "has " + which + " that expires in " + types.Roughly(left), left < certificateUrgency
 	}
 }
 
@@ -358,9 +360,9 @@ func (v *clusterView) backupOld(n *cluster.NodeStatus) (text string, fails bool)
 	case n.BackupEvery <= 0 || age <= 2*n.BackupEvery:
 		return "", false
 	case n.Backups.Bucket != "":
-		return "has uploaded no backup to " + n.Backups.Bucket + " for " + types.Roughly(age) + "; its log says why", false
+		return "has not uploaded a backup to " + n.Backups.Bucket + " for " + types.Roughly(age) + "; see its log for the cause", false
 	default:
-		return "has made no backup for " + types.Roughly(age) + "; its log says why", false
+		return "has not made a backup for " + types.Roughly(age) + "; see its log for the cause", false
 	}
 }
 
@@ -369,11 +371,11 @@ func (v *clusterView) backupOld(n *cluster.NodeStatus) (text string, fails bool)
 func (*clusterView) uploadFailing(n *cluster.NodeStatus) (text string, fails bool) {
 	switch b := n.Backups; {
 	case b.UploadError != "" && b.DirectoryError != "":
-		text = "cannot keep its backups in the bucket: " + b.UploadError + "; nor in " + b.DirectoryError
+		text = "cannot store its backups in the bucket: " + b.UploadError + "; nor in " + b.DirectoryError
 	case b.UploadError != "":
-		text = "cannot keep its backups in the bucket: " + b.UploadError
+		text = "cannot store its backups in the bucket: " + b.UploadError
 	case b.DirectoryError != "":
-		text = "cannot keep its backups in " + b.DirectoryError + ". Is its disk mounted, and writable for the node?"
+		text = "cannot store its backups in " + b.DirectoryError + ". Is its disk mounted, and writable by the node?"
 	}
 	return text, false
 }
@@ -389,8 +391,8 @@ func (*clusterView) otherBackups(n *cluster.NodeStatus) (text string, fails bool
 		cause = "is in a recovered cluster"
 		advice = ""
 	}
-	return fmt.Sprintf("%s, and never deletes the backups of cluster %s in %s. It finds %d, of which the newest is %s. %s"+
-		"This warning ends when they are moved or deleted", cause, o.ClusterID, o.Place, o.Count, o.Newest, advice), false
+	return fmt.Sprintf("%s, and never deletes the backups of cluster %s in %s. It found %d; the newest is %s. %s"+
+		"Move or delete them to clear this warning", cause, o.ClusterID, o.Place, o.Count, o.Newest, advice), false
 }
 
 // erasureOverdue warns if a node's scrub is late. A scrub rewrites the node's files to remove the bytes of erased data.
@@ -399,21 +401,23 @@ func (v *clusterView) erasureOverdue(n *cluster.NodeStatus) (text string, fails 
 		return "", false
 	}
 	if late := v.now.Sub(time.UnixMilli(n.ScrubDueMs)); late > maxScrubTime {
-		text = "still has erased data in its files, although their scrub was due " + types.Roughly(late) + " ago; its log says why"
+		text = "still has erased data in its files, although its removal was due " + types.Roughly(late) +
+			" ago; see its log for the cause"
 	}
 	return text, false
 }
 
 func (*clusterView) locksFailing(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.LockFailures > maxLockFailures {
-		text = fmt.Sprintf("could not serve %d commands of its lock listener in %s", n.LockFailures, types.Roughly(cluster.FactsWindow))
+		text = fmt.Sprintf("failed %d commands on its Redis-compatible endpoint in %s",
+			n.LockFailures, types.Roughly(cluster.FactsWindow))
 	}
 	return text, false
 }
 
 func (*clusterView) keysBlocked(n *cluster.NodeStatus) (text string, fails bool) {
 	if n.BlockedClaims > 0 {
-		text = fmt.Sprintf("refused %s in %s because a lapsed lock blocks the key: resolve the lock",
+		text = fmt.Sprintf("rejected %s in %s because a lapsed lock blocks the key: resolve the lock",
 			words.Count(n.BlockedClaims, "claim", "claims"), types.Roughly(cluster.FactsWindow))
 	}
 	return text, false
@@ -428,7 +432,7 @@ func (v *clusterView) invalidSignatures(n *cluster.NodeStatus) (text string, fai
 		}
 	}
 	if n.InvalidSignatures > 0 && total > maxInvalidSignatures {
-		text = fmt.Sprintf("refused %d webhooks in %s for their signatures: has a provider's secret changed?",
+		text = fmt.Sprintf("rejected %d webhooks with invalid signatures in %s: has a provider's secret changed?",
 			n.InvalidSignatures, types.Roughly(cluster.FactsWindow))
 	}
 	return text, false

@@ -58,59 +58,59 @@ func TestWarningsOfNodes(t *testing.T) {
 	t.Parallel()
 	const day = 86_400_000
 	for want, facts := range map[string]cluster.Facts{
-		"warning disk_low: n2 has 1024 MiB of free disk space, and refuses claims below 257 MiB": {DiskFloor: 257 << 20},
-		"error disk_low: n2 has 1024 MiB of free disk space, and refuses claims below 2048 MiB":  {DiskFloor: 2 << 30},
-		"warning slow_disk: n2 has a slow disk: 1 of 100 writes takes 101 ms or more":            {StoreP99: 101 * time.Millisecond},
-		"warning slow_commits: n2 commits slowly: 1 of 100 log entries takes 251 ms or more":     {CommitP99: 251 * time.Millisecond},
-		"warning backup_old: n2 has made no backup for 24 h; its log says why":                   {BackupEvery: time.Hour, StartedAtMs: nowMs - day},
+		"warning disk_low: n2 has 1024 MiB of free disk space, and rejects claims below 257 MiB": {DiskFloor: 257 << 20},
+		"error disk_low: n2 has 1024 MiB of free disk space, and rejects claims below 2048 MiB":  {DiskFloor: 2 << 30},
+		"warning slow_disk: n2 has a slow disk: 1 % of writes take 101 ms or more":               {StoreP99: 101 * time.Millisecond},
+		"warning slow_commits: n2 commits slowly: 1 % of log entries take 251 ms or more":        {CommitP99: 251 * time.Millisecond},
+		"warning backup_old: n2 has not made a backup for 24 h; see its log for the cause":       {BackupEvery: time.Hour, StartedAtMs: nowMs - day},
 		"error certificate_ends: n2 has a node certificate that expired 2 days ago":              {CertificateEndMs: nowMs - 2*day},
-		"warning backup_old: n2 has uploaded no backup to s3://b/p for 24 h; its log says why": {
+		"warning backup_old: n2 has not uploaded a backup to s3://b/p for 24 h; see its log for the cause": {
 			BackupEvery: time.Hour, BackupAtMs: nowMs - day, Backups: cluster.BackupFacts{Bucket: "s3://b/p"},
 		},
-		"warning backup_upload_failing: n2 cannot keep its backups in /b: read-only file system. Is its disk mounted, and writable for the node?": {
+		"warning backup_upload_failing: n2 cannot store its backups in /b: read-only file system. Is its disk mounted, and writable by the node?": {
 			Backups: cluster.BackupFacts{DirectoryError: "/b: read-only file system"},
 		},
-		"warning backup_upload_failing: n2 cannot keep its backups in the bucket: Access Denied; nor in /b: read-only file system": {
+		"warning backup_upload_failing: n2 cannot store its backups in the bucket: Access Denied; nor in /b: read-only file system": {
 			Backups: cluster.BackupFacts{UploadError: "Access Denied", DirectoryError: "/b: read-only file system"},
 		},
-		"warning backup_upload_failing: n2 cannot keep its backups in the bucket: Access Denied": {
+		"warning backup_upload_failing: n2 cannot store its backups in the bucket: Access Denied": {
 			Backups: cluster.BackupFacts{UploadError: "Access Denied"},
 		},
-		"warning backups_of_other_cluster: n2 is in a new cluster, and never deletes the backups of cluster c1 in /b. It finds 3, of which " +
-			"the newest is f. If data was lost, restore it. This warning ends when they are moved or deleted": {
+		"warning backups_of_other_cluster: n2 is in a new cluster, and never deletes the backups of cluster c1 in /b. It found 3; " +
+			"the newest is f. If data was lost, restore it. Move or delete them to clear this warning": {
 			Backups: cluster.BackupFacts{Others: cluster.OtherBackups{Count: 3, Place: "/b", Newest: "f", ClusterID: "c1"}},
 		},
-		"warning backups_of_other_cluster: n2 is in a recovered cluster, and never deletes the backups of cluster c1 in /b. It finds 1, of " +
-			"which the newest is f. This warning ends when they are moved or deleted": {
+		"warning backups_of_other_cluster: n2 is in a recovered cluster, and never deletes the backups of cluster c1 in /b. It found 1; " +
+			"the newest is f. Move or delete them to clear this warning": {
 			Backups: cluster.BackupFacts{Others: cluster.OtherBackups{Count: 1, Place: "/b", Newest: "f", ClusterID: "c1", Recovered: true}},
 		},
-		"warning certificate_ends: n2 has an HTTP certificate that ends in 9 days": {
+		"warning certificate_ends: n2 has an HTTP certificate that expires in 9 days": {
 			CertificateEndMs: nowMs + 99*day, APIFacts: cluster.APIFacts{APICertificateEndMs: nowMs + 9*day},
 		},
-		"warning memory_low: n2 uses 512 of its 1024 MiB of memory, and refuses claims at 80 %": {
+		"warning memory_low: n2 uses 512 of its 1024 MiB of memory, and will reject claims at 80 %": {
 			Room: cluster.Room{Memory: cluster.Memory{Used: 512 << 20, Budget: 1 << 30}},
 		},
-		"error memory_low: n2 uses 800 of its 1024 MiB of memory, and has no room for new claims": {
+		"error memory_low: n2 uses 800 of its 1024 MiB of memory, and is rejecting new claims": {
 			Room: cluster.Room{Memory: cluster.Memory{Used: 800 << 20, Budget: 1 << 30}, MemoryFull: true},
 		},
-		"warning no_room_for_copy: n2 lacks 76 MiB of disk space for a second copy of its data, which it needs after a long absence": {
+		"warning no_room_for_copy: n2 needs 76 MiB more disk space for a second copy of its data, in order to catch up after a long downtime": {
 			DiskFloor: 200 << 20, StoreBytes: 900 << 20,
 		},
-		"warning erasure_overdue: n2 still has erased data in its files, although their scrub was due 7 h ago; its log says why": {
+		"warning erasure_overdue: n2 still has erased data in its files, although its removal was due 7 h ago; see its log for the cause": {
 			ScrubDueMs: nowMs - 7*3_600_000,
 		},
 		"warning snapshots_failing: n2 could not save its last 3 snapshots: permission denied": {
 			SnapshotFailures: 3, SnapshotError: "permission denied",
 		},
-		"error disk_low: n2 has run out of disk space, and refuses claims until it has its reserve back": {Room: cluster.Room{DiskFull: true}},
-		"error kek_missing: n2 lacks the key-encryption key for the webhooks of 1 tenant":                {APIFacts: cluster.APIFacts{LockedTenants: 1}},
-		"warning locks_failing: n2 could not serve 61 commands of its lock listener in 10 min": {
+		"error disk_low: n2 has run out of disk space, and rejects claims until its disk reserve is restored": {Room: cluster.Room{DiskFull: true}},
+		"error kek_missing: n2 is missing the key-encryption key for the webhooks of 1 tenant":                {APIFacts: cluster.APIFacts{LockedTenants: 1}},
+		"warning locks_failing: n2 failed 61 commands on its Redis-compatible endpoint in 10 min": {
 			APIFacts: cluster.APIFacts{LockFailures: 61},
 		},
-		"warning keys_blocked: n2 refused 1 claim in 10 min because a lapsed lock blocks the key: resolve the lock": {
+		"warning keys_blocked: n2 rejected 1 claim in 10 min because a lapsed lock blocks the key: resolve the lock": {
 			APIFacts: cluster.APIFacts{BlockedClaims: 1},
 		},
-		"warning invalid_signatures: n2 refused 61 webhooks in 10 min for their signatures: has a provider's secret changed?": {
+		"warning invalid_signatures: n2 rejected 61 webhooks with invalid signatures in 10 min: has a provider's secret changed?": {
 			APIFacts: cluster.APIFacts{InvalidSignatures: 61},
 		},
 	} {
@@ -124,8 +124,8 @@ func TestWarningsOfNodes(t *testing.T) {
 		m[2].ClockOffset = -time.Second
 	})
 	n.minutes = []cluster.Minute{{AtMs: nowMs - 600_000, Elections: 9}, {AtMs: nowMs - 60_000, Elections: 3}, {AtMs: nowMs, Elections: 1}}
-	n.want(t, "warning elections: 4 elections in 10 min: are processors or disks starved?",
-		"warning clock_off: n3 has a clock that differs by -1.0 s from that of n1")
+	n.want(t, "warning elections: 4 elections in 10 min: are the CPUs or disks overloaded?",
+		"warning clock_off: n3 has a clock offset of -1.0 s relative to n1")
 }
 
 func TestAPodIsNotReachedBySSH(t *testing.T) {
@@ -150,14 +150,14 @@ func TestRespondingNodeBlamesItsOwnClock(t *testing.T) {
 		m[2].ClockOffset = -10 * time.Minute
 	})
 	n.status.DateOffset = -10 * time.Minute
-	n.want(t, "warning clock_off: n1 has a clock that differs by +600.0 s from that of n2")
+	n.want(t, "warning clock_off: n1 has a clock offset of +600.0 s relative to n2")
 }
 
 func TestCertificateBecomesUrgent(t *testing.T) {
 	t.Parallel()
 	for left, want := range map[time.Duration]string{
-		72 * time.Hour: "warning certificate_ends: n2 has a node certificate that ends in 3 days",
-		71 * time.Hour: "error certificate_ends: n2 has a node certificate that ends in 2 days",
+		72 * time.Hour: "warning certificate_ends: n2 has a node certificate that expires in 3 days",
+		71 * time.Hour: "error certificate_ends: n2 has a node certificate that expires in 2 days",
 	} {
 		healthyBut(func(m []cluster.NodeStatus) { m[1].CertificateEndMs = nowMs + left.Milliseconds() }).want(t, want)
 	}
@@ -169,6 +169,6 @@ func TestInvalidSignaturesOfAllNodesAddUp(t *testing.T) {
 		m[0].InvalidSignatures = 30
 		m[1].InvalidSignatures = 31
 	})
-	const rest = " webhooks in 10 min for their signatures: has a provider's secret changed?"
-	n.want(t, "warning invalid_signatures: n1 refused 30"+rest, "warning invalid_signatures: n2 refused 31"+rest)
+	const rest = " webhooks with invalid signatures in 10 min: has a provider's secret changed?"
+	n.want(t, "warning invalid_signatures: n1 rejected 30"+rest, "warning invalid_signatures: n2 rejected 31"+rest)
 }

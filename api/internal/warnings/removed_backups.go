@@ -18,7 +18,7 @@ func (v *clusterView) removedBackups() []types.Warning {
 		}
 		// eachNode drops the warning of an unreachable node, so only a reachable node marks the backups as reported.
 		seen[r] = n.Reachable
-		return fmt.Sprintf("finds backups of removed nodes (%s) in %s, which no node deletes. It finds %d, of which the newest is %s. "+
-			"This warning ends when they are moved or deleted", r.Nodes, r.Place, r.Count, r.Newest), false
+		return fmt.Sprintf("found backups of removed nodes (%s) in %s, which are never deleted automatically. "+
+			"It found %d; the newest is %s. Move or delete them to clear this warning", r.Nodes, r.Place, r.Count, r.Newest), false
 	})(v)
 }

@@ -12,6 +12,6 @@ func TestRemovedBackupsAreNamedOnce(t *testing.T) {
 		for i := range m {
 			m[i].Backups.Removed = cluster.RemovedBackups{Count: 2, Place: "s3://b/p", Nodes: "n4", Newest: "f"}
 		}
-	}).want(t, "warning backups_of_removed_node: n1 finds backups of removed nodes (n4) in s3://b/p, which no node deletes. It finds 2, of which "+
-		"the newest is f. This warning ends when they are moved or deleted")
+	}).want(t, "warning backups_of_removed_node: n1 found backups of removed nodes (n4) in s3://b/p, which are never deleted automatically. It found 2; "+
+		"the newest is f. Move or delete them to clear this warning")
 }

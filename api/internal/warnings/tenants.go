@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/syllecta/syllecta/api/internal/phrase"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/words"
@@ -205,7 +206,7 @@ func whyFailed(err string, status int64) string {
 func (v *tenantView) sourceRefusing() (found []types.Warning) {
 	for _, s := range v.destinations() {
 		if r := v.Refusing(s); r != nil {
-			w := v.ofSource(s, r.FirstAt, r.Count, fmt.Sprintf("has refused %d webhooks, and accepted none since: %s", r.Count, r.Text))
+			w := v.ofSource(s, r.FirstAt, r.Count, fmt.Sprintf("has rejected %d webhooks, and accepted none since: %s", r.Count, r.Text))
 			w.Severity = failsNow
 			found = append(found, w)
 		}
@@ -221,7 +222,7 @@ func (v *tenantView) sourceDropping() (found []types.Warning) {
 		}
 		if in.DedupeWarning != "" && in.PayloadMismatches > 0 {
 			w := v.ofSource(s, types.Time{}, in.PayloadMismatches,
-				"has dropped webhooks that share an id with an earlier one, but have another payload or query: "+
+				"has dropped webhooks that share an id with an earlier one, but have a different payload or query: "+
 					"set dedupe to auto, or to id if they are retries")
 			w.Action = v.command("source update " + w.Target + " --dedupe auto")
 			found = append(found, w)
@@ -231,7 +232,7 @@ func (v *tenantView) sourceDropping() (found []types.Warning) {
 }
 
 func (v *tenantView) mixedVersions(s *fsm.Source, kept, dropped string) types.Warning {
-	text := fmt.Sprintf("gets events in two API versions, and has dropped one in %s as a duplicate of one in %s: "+
+	text := fmt.Sprintf("receives events in two API versions, and has dropped one in %s as a duplicate of one in %s: "+
 		"create a second source for the new version, and enable it once your service has switched", dropped, kept)
 	w := v.ofSource(s, types.Time{}, 0, text)
 	w.Action = "syllecta manual PROVIDERS.md#change-the-api-version"
@@ -249,7 +250,7 @@ func (v *tenantView) deliveriesLate() (found []types.Warning) {
 			continue
 		}
 		if _, fails := v.failureOf(s); !fails {
-			found = append(found, v.ofDestination(s, due, queued, "gets its events "+types.Roughly(late)+" late"))
+			found = append(found, v.ofDestination(s, due, queued, "is "+types.Roughly(late)+" behind on deliveries"))
 		}
 	}
 	return found
@@ -264,7 +265,7 @@ func (v *tenantView) eventsFailed() []types.Warning {
 		return nil
 	}
 	w := types.Warning{
-		Severity: failsNow, Count: u.Failed, Text: words.Count(u.Failed, "event was", "events were") + " given up",
+		Severity: failsNow, Count: u.Failed, Text: words.Count(u.Failed, "event", "events") + " could not be delivered",
 		Action: v.command("events list --status delivery_failed"),
 	}
 	if e := u.FirstFailed; e != nil && len(e.Kept) > 0 {
@@ -295,7 +296,7 @@ func (v *tenantView) eventsHeld() []types.Warning {
 		return nil
 	}
 	return []types.Warning{{
-		Count: held, Text: words.Count(held, "event is", "events are") + " held back",
+		Count: held, Text: words.Count(held, "event is", "events are") + " on hold",
 		Action: v.command("events list --status held"),
 	}}
 }
@@ -306,7 +307,7 @@ func (v *tenantView) locksLapsed() []types.Warning {
 		return nil
 	}
 	return []types.Warning{{
-		Count: l.Count, Since: types.TimeOf(l.SinceMs), Text: words.Count(l.Count, "lock", "locks") + " ended without a result",
+		Count: l.Count, Since: types.TimeOf(l.SinceMs), Text: words.Count(l.Count, "lock", "locks") + " lapsed without a result",
 		Action: v.command("record list"),
 	}}
 }
@@ -327,7 +328,7 @@ func (v *tenantView) planNearlyUsed() (found []types.Warning) {
 		{"claims", "this month’s claims are", m.Claims, m.Limit},
 		{"events", "this month’s events are", m.Events, m.EventLimit},
 		{"storage", "the plan’s storage is", m.StoredBytes - m.ReclaimableBytes, m.StoredBytesLimit},
-		{"backlog", "the room for undelivered events is", backlogPercent, 100},
+		{"backlog", "the backlog capacity is", backlogPercent, 100},
 	} {
 		if l.limit == 0 || 100*l.used/l.limit < fsm.WarnPercent {
 			continue
@@ -359,7 +360,7 @@ func (v *tenantView) keyExpires() (found []types.Warning) {
 
 		w := types.Warning{Target: k.PublicID, Action: "ask for a new API key"}
 		label := types.KeyLabel(k.PublicID, k.Name, k.Hint)
-		w.Text = fmt.Sprintf("API key %s expires in %s, on %s", label, types.Roughly(left), types.Date(end))
+		w.Text = fmt.Sprintf("API key %s%s%s, on %s", label, phrase.ExpiresIn, types.Roughly(left), types.Date(end))
 		if manages {
 			w.Action = v.command("key create") + "\n" + v.command("key revoke "+k.PublicID)
 		}

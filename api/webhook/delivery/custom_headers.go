@@ -34,11 +34,11 @@ func NewHeaders(given map[string]string) (Headers, error) {
 		value := input.Trim(given[typed])
 		switch {
 		case !httpguts.ValidHeaderFieldName(name) || len(name) > fsm.MaxHeaderNameBytes:
-			return nil, fmt.Errorf("a name must be such as X-Api-Key: 1 to %d bytes, without spaces or a colon", fsm.MaxHeaderNameBytes)
+			return nil, fmt.Errorf("invalid header name; use 1 to %d bytes without spaces or a colon, such as X-Api-Key", fsm.MaxHeaderNameBytes)
 		case isReserved(name):
-			return nil, fmt.Errorf("%s cannot be set, because the delivery controls it", name)
+			return nil, fmt.Errorf("%s cannot be set, because Syllecta reserves it", name)
 		case h[name] != "":
-			return nil, fmt.Errorf("%s is given twice", name)
+			return nil, fmt.Errorf("%s is specified twice", name)
 		case value == "":
 			return nil, fmt.Errorf("%s has no value", name)
 		case strings.ContainsFunc(value, func(r rune) bool { return r < ' ' || r > '~' }):
@@ -48,7 +48,7 @@ func NewHeaders(given map[string]string) (Headers, error) {
 		size += len(name) + len(value)
 	}
 	if size > maxCustomHeaderBytes {
-		return nil, fmt.Errorf("names and values have more than %d bytes together", maxCustomHeaderBytes)
+		return nil, fmt.Errorf("names and values total %d bytes, and the limit is %d", size, maxCustomHeaderBytes)
 	}
 	return h, nil
 }

@@ -42,10 +42,10 @@ type Guard struct {
 // are allowed on public addresses. If it is empty, only DefaultPort is allowed there.
 func NewGuard(allowed []netip.Prefix, ports []uint16) (*Guard, error) {
 	if len(allowed) > MaxAllowedPrefixes {
-		return nil, fmt.Errorf("%d allowed ranges: at most %d", len(allowed), MaxAllowedPrefixes)
+		return nil, fmt.Errorf("too many allowed address ranges: %d, and the limit is %d", len(allowed), MaxAllowedPrefixes)
 	}
 	if len(ports) > MaxPorts {
-		return nil, fmt.Errorf("%d callback ports: at most %d", len(ports), MaxPorts)
+		return nil, fmt.Errorf("too many callback ports: %d, and the limit is %d", len(ports), MaxPorts)
 	}
 	g := &Guard{ports: slices.Clone(ports)}
 	for _, p := range allowed {

@@ -19,7 +19,7 @@ const maxHostBytes = 253
 // URL. CheckURL resolves no host names. The guard checks the address again before every connection.
 func (g *Guard) CheckURL(raw string) error {
 	if len(raw) > fsm.MaxURLBytes {
-		return fmt.Errorf("the URL has %d bytes: at most %d", len(raw), fsm.MaxURLBytes)
+		return fmt.Errorf("the URL is %d bytes long, and the limit is %d", len(raw), fsm.MaxURLBytes)
 	}
 	u, err := parseURL(raw)
 	if err != nil {
@@ -68,7 +68,7 @@ var anyPublic = netip.MustParseAddr("1.1.1.1")
 // parseURL parses an absolute http or https URL. It refuses parts that a callback cannot use.
 func parseURL(raw string) (*url.URL, error) {
 	if strings.ContainsAny(raw, " \\") || strings.ContainsFunc(raw, func(r rune) bool { return r > '~' }) {
-		return nil, errors.New("the URL has a space, a backslash or letters outside ASCII; write them as %xx, and a name in its xn-- form")
+		return nil, errors.New("the URL contains a space, a backslash or non-ASCII characters; percent-encode them, and use Punycode (xn--) for the host")
 	}
 	if strings.Contains(raw, "#") {
 		return nil, errors.New("the URL has a fragment, which is never sent")
@@ -81,9 +81,9 @@ func parseURL(raw string) (*url.URL, error) {
 	case u.Scheme != "https" && u.Scheme != "http":
 		return nil, errors.New("the URL must begin with https://")
 	case u.User != nil:
-		return nil, errors.New("the URL has a user or a password before the host")
+		return nil, errors.New("the URL must not contain a user name or password; send credentials in a custom header")
 	case u.Opaque != "" || u.Hostname() == "":
-		return nil, errors.New("the URL names no host")
+		return nil, errors.New("the URL has no host")
 	}
 	return u, nil
 }
@@ -117,15 +117,15 @@ func hostAddress(u *url.URL) (a netip.Addr, isAddress bool, err error) {
 	host := u.Hostname()
 	if a, err := netip.ParseAddr(host); err == nil {
 		if a.Zone() != "" {
-			return a, true, errors.New("the URL's address has a zone")
+			return a, true, errors.New("the URL's address must not have an IPv6 zone")
 		}
 		return a, true, nil
 	}
 	switch {
 	case len(host) > maxHostBytes || !hostPattern.MatchString(host):
-		return a, false, errors.New("the URL's host is neither a name nor an address")
+		return a, false, errors.New("the URL's host is not a valid host name or IP address")
 	case numberPattern.MatchString(host):
-		return a, false, errors.New("the URL's host is a number; write an address as four decimal numbers")
+		return a, false, errors.New("the URL's host is a number; write an IPv4 address in dotted decimal form")
 	}
 	return a, false, nil
 }

@@ -64,7 +64,7 @@ type Proxy struct {
 func ParseProxyURL(raw string) (*url.URL, error) {
 	u, err := url.Parse(raw)
 	if err != nil || !isHTTPOrigin(u) || strings.ContainsAny(raw, "?#") {
-		return nil, errors.New("the proxy's URL must have http or https and a host, and no path")
+		return nil, errors.New("the proxy's URL must begin with http:// or https://, and have a host but no path")
 	}
 	if _, err := portOf(u); err != nil {
 		return nil, err
@@ -113,7 +113,7 @@ func (p *Proxy) Dialer(g *Guard, secure bool) DialFunc {
 		}
 		if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
 			p.warnings.Do(func() {
-				p.log.Warn("the outgoing proxy opened no tunnel", "proxy", p.address, "destination", address, "error", err)
+				p.log.Warn("cannot connect through the outgoing proxy", "proxy", p.address, "destination", address, "error", err)
 			})
 		}
 		return conn, err

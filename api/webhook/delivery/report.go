@@ -107,7 +107,7 @@ func (t *term) propose(calls ...cluster.Call) (committed bool) {
 			return true
 		}
 		if t.ctx.Err() == nil && !errors.Is(err, cluster.ErrNotLeader) {
-			t.worker.cfg.Logger.Warn("cannot commit reports of deliveries; trying again", "events", len(calls), "error", err)
+			t.worker.cfg.Logger.Warn("cannot commit delivery results; retrying", "events", len(calls), "error", err)
 		}
 		if !ctxtime.Sleep(t.ctx, pause) {
 			return false

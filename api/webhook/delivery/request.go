@@ -94,7 +94,7 @@ func (d delivery) normalise(stored webhook.Stored) ([]byte, error) {
 	encoder := json.NewEncoder(&out)
 	encoder.SetEscapeHTML(false) // keeps the strings as the provider wrote them
 	if err := encoder.Encode(n); err != nil {
-		return nil, fmt.Errorf("%w: making its JSON: %w", errUnreadable, err)
+		return nil, fmt.Errorf("%w: encoding it as JSON: %w", errUnreadable, err)
 	}
 
 	// A search for this text cannot match inside a JSON string, because quotes are escaped there.
@@ -105,7 +105,7 @@ func (d delivery) normalise(stored webhook.Stored) ([]byte, error) {
 	body.Write(head)
 	body.WriteString(name)
 	if err := json.Compact(body, payload); err != nil {
-		return nil, fmt.Errorf("%w: making its JSON: %w", errUnreadable, err)
+		return nil, fmt.Errorf("%w: encoding it as JSON: %w", errUnreadable, err)
 	}
 	return append(body.Bytes(), tail...), nil
 }

@@ -12,7 +12,7 @@ import (
 // signingSecretPrefix marks a signing secret (Standard Webhooks).
 const signingSecretPrefix = "whsec_"
 
-var errSigningSecret = errors.New("the signing secret is not whsec_ and base64")
+var errSigningSecret = errors.New("the signing secret is not whsec_ followed by base64")
 
 // signingKey decodes a signing secret, which is "whsec_" followed by the key in base64.
 func signingKey(secret []byte) ([]byte, error) {

@@ -108,8 +108,8 @@ func (d *directory) writeFile(ctx context.Context, f *os.File, write func(io.Wri
 	checkSpace := func(bytes int64) error { return d.disks.CheckDisk(d.cfg.Dir, bytes) }
 	err := write(&spaceCheckedWriter{w: io.MultiWriter(f, checksum), checkSpace: checkSpace})
 	if d.disks.IsDiskFull(err) && !errors.Is(err, ErrYields) {
-		return fmt.Errorf("the backup does not fit into %s beside those that are kept; free space there, lower "+
-			"--backup-keep-bytes, or move --backup-dir to a larger disk: %w", d.cfg.Dir, err)
+		return fmt.Errorf("the backup does not fit in %s with the existing backups; free space there, lower --backup-keep-bytes, "+
+			"or move --backup-dir to a larger disk: %w", d.cfg.Dir, err)
 	}
 	if err != nil {
 		return err
@@ -139,7 +139,7 @@ func verifyChecksum(r io.Reader, want uint32) error {
 		return err
 	}
 	if checksum.Sum32() != want {
-		return errors.New("the file has other bytes")
+		return errors.New("the file's checksum does not match the data that was written")
 	}
 	return nil
 }

@@ -83,10 +83,10 @@ func (s *Series) reportBackup(err error) {
 	case err != nil:
 		s.schedule.Metrics.Failures.Inc()
 		if !s.failing {
-			s.cfg.Log.Error("a scheduled backup failed; retrying without another message", "error", err)
+			s.cfg.Log.Error("scheduled backup failed; retrying without logging further failures", "error", err)
 		}
 	case s.failing:
-		s.cfg.Log.Info("scheduled backups work again", "in", s.location.String())
+		s.cfg.Log.Info("scheduled backups recovered", "in", s.location.String())
 	}
 	s.failing = err != nil
 	if s.uploads && !errors.Is(err, propose.ErrUnavailable) { // without a leader there was no upload
@@ -98,7 +98,7 @@ func (s *Series) reportBackup(err error) {
 // that case the published error is cleared, unless the previous upload has failed.
 func (s *Series) reportWait(err error) {
 	if err != nil && s.uploadError == "" {
-		s.cfg.Log.Warn("an upload waits for the store", "in", s.location.String(), "error", err)
+		s.cfg.Log.Warn("backup upload is waiting to retry", "in", s.location.String(), "error", err)
 	}
 	if err != nil || !s.failing {
 		s.publishUploadError(err)

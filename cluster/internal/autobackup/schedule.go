@@ -259,8 +259,8 @@ func (s *Series) Survey(ctx context.Context) (own []StoredBackup, err error) {
 		}
 	}
 	if others.Count > 0 && others.Newest != s.others.Newest {
-		s.cfg.Log.Warn("this node's cluster is new or was recovered, and there are backups of another cluster under the node's name; "+
-			"if data was lost, restore the newest; the node never deletes them, and warns until they are moved or deleted",
+		s.cfg.Log.Warn("this cluster is new or was recovered, and backups of another cluster exist under this node's name; "+
+			"if data was lost, restore the newest one; the node never deletes them, so move or delete them to clear this warning",
 			"in", others.Place, "count", others.Count, "newest", others.Newest, "theirCluster", others.ClusterID, "cluster", clusterID)
 	}
 

@@ -14,7 +14,7 @@ import (
 const smallUploadBytes = 16 << 20
 
 // ErrYields means that a backup was aborted, because the node needs the memory or the disk space for claims.
-var ErrYields = errors.New("the backup gave way to the node's work")
+var ErrYields = errors.New("the backup was aborted to leave memory or disk space for requests")
 
 // write sends the output of writePlain to w. If so configured, it compresses and encrypts on the way, so that no unencrypted
 // byte reaches the directory or bucket.

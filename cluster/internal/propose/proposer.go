@@ -56,7 +56,7 @@ const (
 var (
 	ErrNotLeader      = errors.New("this node is not the leader")
 	ErrBusy           = errors.New("the proposal queue is full")
-	ErrUnavailable    = errors.New("the cluster could not answer in time")
+	ErrUnavailable    = errors.New("the cluster could not respond in time")
 	ErrOutcomeUnknown = errors.New("the outcome is unknown")
 )
 

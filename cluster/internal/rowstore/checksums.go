@@ -149,7 +149,7 @@ func (v *inventory) verifySize(path string, written Checksum) error {
 	info, err := v.Stat(path)
 	truncated := err == nil && info.Size() < written.Size
 	if truncated || errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("%s was deleted or cut short while the node ran", path)
+		return fmt.Errorf("%s was deleted or truncated while the node was running", path)
 	}
 	return nil // any other disk error is reported when the file is read
 }
@@ -170,7 +170,7 @@ func (v *inventory) verifyMetadata(path string, written Checksum) error {
 		return fmt.Errorf("read %s: %w", path, err)
 	}
 	if crc.Sum32() != written.CRC {
-		return fmt.Errorf("%s is damaged: its checksum is not that of the written bytes", path)
+		return fmt.Errorf("%s is damaged: its checksum does not match the data that was written", path)
 	}
 	return nil
 }

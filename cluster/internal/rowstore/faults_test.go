@@ -136,7 +136,7 @@ func TestHungDiskIsFatal(t *testing.T) {
 		if took := time.Since(start); took < deadline || took > deadline+deadline/deadlineSlices {
 			t.Errorf("reported after %s", took)
 		}
-		f.wantFailed(t, "the disk hangs")
+		f.wantFailed(t, "the disk is not responding")
 		_ = f.Close()
 		if close(woken); <-result == nil {
 			t.Error("the call has succeeded")

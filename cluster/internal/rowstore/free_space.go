@@ -25,7 +25,7 @@ type Space struct {
 }
 
 // errNoSpace aborts a compaction that lacks free space. No data is lost, because the compaction's inputs remain.
-var errNoSpace = errors.New("no room for a compaction")
+var errNoSpace = errors.New("not enough disk space for a compaction")
 
 const (
 	// compactionWrites is the category of the files that Pebble creates for a compaction.
@@ -112,7 +112,7 @@ func (d *DB) compactionEnded(info pebble.CompactionInfo) {
 		}
 	}
 	if time.Since(s.at) >= 2*retryAfter {
-		d.options.Logger.Warn("a compaction found no room on the disk, and waits for more", "inputBytes", s.bytes)
+		d.options.Logger.Warn("compaction is waiting for free disk space", "inputBytes", s.bytes)
 	}
 	s.at = time.Now()
 	if s.interrupt != nil {

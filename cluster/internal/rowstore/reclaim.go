@@ -346,7 +346,7 @@ func (r *round) flushDeletions() {
 func (r *round) excise(from, to []byte) {
 	err := r.pebble.Excise(r.life, pebble.KeyRange{Start: from, End: to})
 	mustLive(r.life)
-	r.must("cut tables", err)
+	r.must("remove a key range", err)
 	r.reshaped = true
 	r.garbage.changed.Store(true)
 }

@@ -26,7 +26,7 @@ const (
 	scrubPoll     = 20 * time.Millisecond
 )
 
-var errScrubSpace = errors.New("the disk has too little free space to rewrite a table")
+var errScrubSpace = errors.New("not enough free disk space to rewrite a table")
 
 // Scrub removes from the store's files all rows that were deleted or replaced before the call. It does not change the files
 // of earlier checkpoints. The function `budget` returns how many bytes Scrub may write. Commits continue while Scrub runs.

@@ -121,13 +121,13 @@ type logger struct{ db *DB }
 
 // Infof implements pebble.Logger.
 func (l logger) Infof(format string, args ...any) {
-	l.db.options.Logger.Debug("pebble reports", "detail", fmt.Sprintf(format, args...))
+	l.db.options.Logger.Debug("pebble message", "detail", fmt.Sprintf(format, args...))
 }
 
 // Errorf implements pebble.Logger.
 func (l logger) Errorf(format string, args ...any) {
 	if l.db.life.Err() == nil {
-		l.db.options.Logger.Warn("pebble reports a problem", "detail", fmt.Sprintf(format, args...))
+		l.db.options.Logger.Warn("pebble reported a problem", "detail", fmt.Sprintf(format, args...))
 	}
 }
 

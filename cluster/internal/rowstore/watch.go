@@ -83,6 +83,6 @@ func (w *watch) tick() {
 	}
 	w.mu.Unlock()
 	if hung != "" {
-		w.hung(fmt.Errorf("it did not %s within %s: the disk hangs", hung, w.deadline))
+		w.hung(fmt.Errorf("it did not %s within %s: the disk is not responding", hung, w.deadline))
 	}
 }

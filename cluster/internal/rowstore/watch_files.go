@@ -38,7 +38,7 @@ func (w watchedFS) Link(from, to string) error {
 
 // MkdirAll implements vfs.FS.
 func (w watchedFS) MkdirAll(dir string, mode fs.FileMode) error {
-	defer w.watch.begin("make a directory").end()
+	defer w.watch.begin("create a directory").end()
 	return w.FS.MkdirAll(dir, mode)
 }
 
@@ -50,7 +50,7 @@ func (w watchedFS) List(dir string) ([]string, error) {
 
 // Stat implements vfs.FS.
 func (w watchedFS) Stat(name string) (vfs.FileInfo, error) {
-	defer w.watch.begin("look at a file").end()
+	defer w.watch.begin("stat a file").end()
 	return w.FS.Stat(name)
 }
 

@@ -183,8 +183,8 @@ func (s *restoredState) adjoin(request *raft.AppendEntriesRequest, missing func(
 }
 
 // ErrOvertaken says why the process must end after a restored state was given up.
-var ErrOvertaken = errors.New("leadership moved during a restore, and the cluster continued without the backup; this node has " +
-	"removed the restored state and follows the others after a restart")
+var ErrOvertaken = errors.New("the leader changed during a restore, and the cluster continued without the backup; " +
+	"this node has discarded the restored state, and rejoins the others when you restart it")
 
 // Watch makes sure that the log has no entry at the index of a restored snapshot. It also stops this node if the node has a
 // restored state that was never committed.
@@ -278,7 +278,7 @@ func (w *Watch) stop(command any) error {
 func (w *Watch) giveUp() error {
 	newest := w.snapshots.restored.newest.Load()
 	if newest == nil {
-		return errors.New("an older release has stored it as if it were committed")
+		return errors.New("an older release stored the restored state as if it were committed")
 	}
 	last, err := w.logs.LastIndex()
 	if err != nil {
@@ -319,7 +319,7 @@ func (l sealedLog) StoreLogs(logs []*raft.Log) error {
 	case s.givenUp.Load():
 		return ErrOvertaken
 	case len(logs) > 0 && logs[0].Index <= s.gap.Load():
-		return fmt.Errorf("entry %d is not behind the restored state", logs[0].Index)
+		return fmt.Errorf("entry %d does not come after the restored state", logs[0].Index)
 	}
 	return l.LogStore.StoreLogs(logs)
 }

@@ -81,7 +81,7 @@ func readHead(src io.Reader) (h head, r *snapshot.Reader, err error) {
 		return h, nil, err
 	}
 	if section.ID != SectionRaft || section.Version != sectionVersion {
-		return h, nil, fmt.Errorf("%w: section %d version %d where raft's own should be",
+		return h, nil, fmt.Errorf("%w: found section %d version %d instead of the raft section",
 			snapshot.ErrCorrupt, section.ID, section.Version)
 	}
 	b, err := r.Record()
@@ -181,7 +181,7 @@ func (s *Store) check(path string) (inside head, err error) {
 	sameMeta := reflect.DeepEqual(inside.Meta, want) && outside.ID == filepath.Base(path) && outside.Version == 1
 	sameBytes := outside.Size == info.Size() && bytes.Equal(outside.CRC, crc.Sum(nil))
 	if !sameMeta || !sameBytes {
-		return inside, errors.New("meta.json does not describe state.bin")
+		return inside, errors.New("meta.json does not match state.bin")
 	}
 	return inside, inside.files.check(filepath.Join(path, rowsDir))
 }

@@ -132,7 +132,7 @@ func (r *fileReader) Read(p []byte) (int, error) {
 		r.left = int64(n) // so that the next Read does not report a clean end
 		return 0, fmt.Errorf("%w: wrong checksum of %s", snapshot.ErrCorrupt, r.Name)
 	case r.left > 0 && errors.Is(err, io.EOF):
-		return n, fmt.Errorf("%w: %s lacks %d bytes", snapshot.ErrTruncated, r.Name, r.left)
+		return n, fmt.Errorf("%w: %s is %d bytes too short", snapshot.ErrTruncated, r.Name, r.left)
 	}
 	return n, err
 }

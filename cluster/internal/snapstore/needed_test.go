@@ -48,7 +48,7 @@ func TestStartTriesAHardLink(t *testing.T) {
 	for refusal, want := range map[error]bool{nil: true, syscall.ENOSPC: true, syscall.EPERM: false, syscall.ENOTSUP: false} {
 		link = func(string, string) error { return refusal }
 		var log bytes.Buffer
-		if s := openStore(t, &log); s.CanLink() != want || strings.Contains(log.String(), "no hard links") == want {
+		if s := openStore(t, &log); s.CanLink() != want || strings.Contains(log.String(), "does not support hard links") == want {
 			t.Errorf("%v: links %t, and logs %q", refusal, s.CanLink(), log.String())
 		}
 	}

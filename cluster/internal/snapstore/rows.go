@@ -199,11 +199,11 @@ func (c *Checkpoint) moveTo(ctx context.Context, dir string) (l listing, err err
 func (c *Checkpoint) verify(dir string, want file) error {
 	got, err := describe(dir, want.Name)
 	if err == nil && got != want {
-		err = fmt.Errorf("%w: its checksum is not that of the written bytes", snapshot.ErrCorrupt)
+		err = fmt.Errorf("%w: its checksum does not match the data that was written", snapshot.ErrCorrupt)
 	}
 	if errors.Is(err, snapshot.ErrCorrupt) || errors.Is(err, syscall.EIO) {
-		c.store.Damage(fmt.Errorf("table %s is damaged: %w; no snapshot has it, and a restart rebuilds it. If that happens again, "+
-			"replace this node's disk", filepath.Join(c.rows.dir, want.Name), err))
+		c.store.Damage(fmt.Errorf("table %s is damaged: %w; no snapshot contains it, and a restart rebuilds it. "+
+			"If this happens again, replace this node's disk", filepath.Join(c.rows.dir, want.Name), err))
 	}
 	return err
 }

@@ -38,7 +38,7 @@ func (s *Store) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, error) {
 	}
 	outside, err := readOuterMeta(opened.path)
 	if err == nil && (outside.Index != opened.Index || outside.Term != opened.Term) {
-		err = errors.New("meta.json does not describe state.bin")
+		err = errors.New("meta.json does not match state.bin")
 	}
 	if err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("open snapshot %s: %w", id, err), opened.Close())
@@ -156,7 +156,7 @@ func (s *Snapshot) State() (io.Reader, error) {
 // checkpoint's rows. If the snapshot is portable, the new store is empty.
 func (s *Snapshot) OpenRows(dir string, o rowstore.Options) (*Rows, error) {
 	if err := s.linkRows(dir); err != nil {
-		return nil, errors.Join(fmt.Errorf("the rows of snapshot %s: %w", s.path, err), os.RemoveAll(dir))
+		return nil, errors.Join(fmt.Errorf("load the results and events of snapshot %s: %w", s.path, err), os.RemoveAll(dir))
 	}
 	rows, err := OpenRows(dir, o)
 	if err == nil {

@@ -87,8 +87,8 @@ func Open(dataDir string, log *slog.Logger, raftLog hclog.Logger) (*Store, []Met
 	}
 	if err := probeLinks(dataDir, s.dir); err != nil {
 		s.linkless = true
-		log.Warn("the data directory has no hard links, so each snapshot copies all results and events; move it to a file system "+
-			"that has them, such as ext4 or XFS", "error", err)
+		log.Warn("the data directory does not support hard links, so each snapshot copies all results and events; "+
+			"move it to a file system that does, such as ext4 or XFS", "error", err)
 	}
 	all, err := names(s.dir)
 	if len(all) == 0 {

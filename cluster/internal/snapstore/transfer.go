@@ -26,7 +26,7 @@ const (
 )
 
 // ErrCut means that a transfer ended early, as it does when the leader stops. That is no sign of damage on this node.
-var ErrCut = errors.New("the transfer of the snapshot was cut")
+var ErrCut = errors.New("the snapshot transfer was interrupted")
 
 func transferHeader(stateSize int64) []byte {
 	return binary.LittleEndian.AppendUint64([]byte(transferMagic), uint64(stateSize))
@@ -48,7 +48,7 @@ func (s *Store) Receive(into raft.SnapshotSink, src io.Reader) (Meta, int64, err
 	switch {
 	case errors.Is(err, snapshot.ErrTruncated), metered.broken != nil && errors.Is(err, metered.broken):
 		cause := cmp.Or(metered.broken, io.ErrUnexpectedEOF)
-		s.log.Info("the transfer of a snapshot was cut; nothing was changed", "bytes", metered.done.Load(), "error", cause)
+		s.log.Info("snapshot transfer was interrupted; nothing was changed", "bytes", metered.done.Load(), "error", cause)
 		err = fmt.Errorf("%w: %w", ErrCut, cause)
 	case err != nil:
 		err = fmt.Errorf("receive a snapshot: %w", err)
@@ -75,14 +75,14 @@ func (s *Store) receive(into raft.SnapshotSink, metered *meter) (head, error) {
 	}
 	h, err := verifyState(io.TeeReader(state, into))
 	if err == nil && checkpoint != (h.files != nil) {
-		err = fmt.Errorf("%w: its header does not fit its content", snapshot.ErrCorrupt)
+		err = fmt.Errorf("%w: its header does not match its content", snapshot.ErrCorrupt)
 	}
 	if err != nil || !checkpoint {
 		return h, err
 	}
 	metered.total.Store(h.transferSize(stateSize))
 	if err := s.Room(h.files.bytes()); err != nil {
-		return h, fmt.Errorf("it needs %d bytes beside the present state: %w", h.files.bytes(), err)
+		return h, fmt.Errorf("it needs %d bytes in addition to the current data: %w", h.files.bytes(), err)
 	}
 	dir := filepath.Join(s.pathOf(into), rowsDir)
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -94,7 +94,7 @@ func (s *Store) receive(into raft.SnapshotSink, metered *meter) (head, error) {
 		}
 	}
 	if _, err := src.Peek(1); err == nil {
-		return h, fmt.Errorf("%w: bytes behind its last file", snapshot.ErrCorrupt)
+		return h, fmt.Errorf("%w: unexpected data after its last file", snapshot.ErrCorrupt)
 	}
 	return h, errors.Join(logstore.SyncDir(dir), logstore.SyncDir(s.pathOf(into)))
 }

@@ -76,7 +76,7 @@ type Options struct {
 // Check refuses invalid options, and fills in the defaults that depend on other options.
 func (o *Options) Check() error {
 	if !slices.Contains(Scenarios, o.Scenario) {
-		return fmt.Errorf("scenario %q is not known; it must be one of %s", o.Scenario, strings.Join(Scenarios, ", "))
+		return fmt.Errorf("unknown scenario %q; use one of %s", o.Scenario, strings.Join(Scenarios, ", "))
 	}
 
 	o.Keys = cmp.Or(o.Keys, o.defaultKeys())
@@ -94,7 +94,7 @@ func (o *Options) Check() error {
 		within("--keys", o.Keys, 1, maxKeys),
 		within("--batch-size", o.BatchSize, 1, maxBatchSize),
 		within("--ttl-seconds", o.TTLSeconds, run+int64(minRetention/time.Second), fsm.MaxTTLMs/1000),
-		within("--scope: its length", len(o.Scope), 1, fsm.MaxScopeBytes),
+		within("length of --scope", len(o.Scope), 1, fsm.MaxScopeBytes),
 	)
 }
 
@@ -109,7 +109,7 @@ func within[T cmp.Ordered](name string, v, least, most T) error {
 	if v >= least && v <= most { // This is false for NaN.
 		return nil
 	}
-	return fmt.Errorf("%s: %v is not allowed; it must be from %v to %v", name, v, least, most)
+	return fmt.Errorf("%s: invalid value %v; it must be from %v to %v", name, v, least, most)
 }
 
 // Cluster describes the cluster that receives the load.
@@ -319,7 +319,7 @@ func (r *run) prepare(ctx context.Context) error {
 	}
 	claim := func() *requestBody { return w.claimBody(heldKey, w.options.heldFields()) }
 	if err := r.each(ctx, heldKeys, callClaim, claim); err != nil {
-		return fmt.Errorf("preparing held keys: %w", err)
+		return fmt.Errorf("preparing locked keys: %w", err)
 	}
 	return nil
 }

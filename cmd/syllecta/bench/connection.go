@@ -321,7 +321,7 @@ func (w *wire) headers(r *wireReply) (length int, err error) {
 			r.closing = bytes.EqualFold(bytes.TrimSpace(value), []byte("close"))
 		}
 	}
-	return -1, fmt.Errorf("%w: more than %d lines of headers", errMalformed, maxWireHeaderLines)
+	return -1, fmt.Errorf("%w: more than %d header lines", errMalformed, maxWireHeaderLines)
 }
 
 // isHeader reports whether a header has the wanted name, in any case. It compares the lengths first, which is cheap.

@@ -263,7 +263,7 @@ type workload struct {
 func newWorkload(o Options) (*workload, error) {
 	scope, err := json.Marshal(o.Scope)
 	if err != nil {
-		return nil, fmt.Errorf("the scope as JSON: %w", err)
+		return nil, fmt.Errorf("encoding the scope as JSON: %w", err)
 	}
 	return &workload{
 		options: o, space: newKeySpace(o.KeyBytes), scope: string(scope),

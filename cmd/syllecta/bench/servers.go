@@ -112,7 +112,7 @@ func (l *leadership) addMembers(ctx context.Context, admin *client.Client) (node
 	}
 	view, err := admin.Cluster(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("asking for the members: %w", err)
+		return nil, fmt.Errorf("listing the cluster members: %w", err)
 	}
 	for _, n := range view.Nodes {
 		if n.NodeReport == nil {
@@ -141,7 +141,7 @@ func (l *leadership) member(at *url.URL) (*endpoint, error) {
 			return m, nil
 		}
 	}
-	return nil, fmt.Errorf("%w: %s://%s; name it with --server too, or give an admin token",
+	return nil, fmt.Errorf("%w: %s://%s; add it to --server, or provide an admin token",
 		ErrUnknownLeader, at.Scheme, at.Host)
 }
 
@@ -149,7 +149,7 @@ func (l *leadership) member(at *url.URL) (*endpoint, error) {
 func (l *leadership) target(from *endpoint, location string) (*endpoint, error) {
 	to, err := from.url.Parse(location)
 	if err != nil {
-		return nil, fmt.Errorf("%s redirects to an address that is not valid", from)
+		return nil, fmt.Errorf("%s redirects to an invalid address", from)
 	}
 	return l.member(to)
 }
@@ -343,7 +343,7 @@ func parseUsage(page io.Reader) (u processUsage, err error) {
 		delete(wanted, name)
 	}
 	if len(wanted) > 0 {
-		return u, fmt.Errorf("the metrics lack %s", strings.Join(slices.Sorted(maps.Keys(wanted)), ", "))
+		return u, fmt.Errorf("missing metrics: %s", strings.Join(slices.Sorted(maps.Keys(wanted)), ", "))
 	}
 	return u, lines.Err()
 }

@@ -107,7 +107,7 @@ func TestServerUsage(t *testing.T) {
 func TestParseUsageNamesTheMissingMetrics(t *testing.T) {
 	t.Parallel()
 	_, err := parseUsage(strings.NewReader("process_cpu_seconds_total 12.5\n"))
-	const want = "the metrics lack process_resident_memory_bytes, process_start_time_seconds"
+	const want = "missing metrics: process_resident_memory_bytes, process_start_time_seconds"
 	if err == nil || err.Error() != want {
 		t.Errorf("the error is %v, want %q", err, want)
 	}

@@ -24,7 +24,7 @@ type exactTimer struct {
 func newExactTimer(ctx context.Context) (*exactTimer, error) {
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_CLOEXEC|unix.TFD_NONBLOCK)
 	if err != nil {
-		return nil, fmt.Errorf("making a timer: %w", err)
+		return nil, fmt.Errorf("creating a timer: %w", err)
 	}
 	file := os.NewFile(uintptr(fd), "timer")
 	past := time.Unix(1, 0)

@@ -125,7 +125,7 @@ func (d *cluster) checkFailover(ctx context.Context, apiKey string, saved record
 	survivors := slices.DeleteFunc(slices.Clone(d.nodes), func(n *node) bool { return n == victim })
 	c := connectTo(client.WithAPIKey(apiKey), survivors...)
 	if err := awaitClaim(ctx, c); err != nil {
-		return failoverCheck{}, fmt.Errorf("after killing %s, the leader: %w", victim.name, err)
+		return failoverCheck{}, fmt.Errorf("after killing the leader %s: %w", victim.name, err)
 	}
 	gap := time.Since(killed)
 	leader, err := d.awaitLeader(ctx)
@@ -133,9 +133,9 @@ func (d *cluster) checkFailover(ctx context.Context, apiKey string, saved record
 		return failoverCheck{}, err
 	}
 	if err := findRecord(ctx, c, saved); err != nil {
-		return failoverCheck{}, fmt.Errorf("after killing %s, the leader: %w", victim.name, err)
+		return failoverCheck{}, fmt.Errorf("after killing the leader %s: %w", victim.name, err)
 	}
-	d.checked("killed %s, the leader → %s leads; claims acknowledged again after %s, the saved record is there",
+	d.checked("killed the leader %s → %s is the new leader; claims succeeded again after %s, and the saved record is intact",
 		victim.name, leader.name, shortTime(gap))
 
 	restarted := time.Now()
@@ -143,7 +143,7 @@ func (d *cluster) checkFailover(ctx context.Context, apiKey string, saved record
 		return failoverCheck{}, err
 	}
 	back := time.Since(restarted)
-	d.checked("started %s again → ready after %s", victim.name, shortTime(back))
+	d.checked("restarted %s → ready after %s", victim.name, shortTime(back))
 	return failoverCheck{
 		Killed:         victim.name,
 		Leader:         leader.name,

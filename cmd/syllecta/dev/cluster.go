@@ -236,7 +236,7 @@ func (d *cluster) awaitLeader(ctx context.Context) (*node, error) {
 		}
 		select {
 		case <-ctx.Done():
-			return nil, fmt.Errorf("no node leads: %w", ctx.Err())
+			return nil, fmt.Errorf("no leader was elected: %w", ctx.Err())
 		case <-tick.C:
 		}
 	}
@@ -257,7 +257,7 @@ func (d *cluster) makeFirstLead(ctx context.Context) error {
 		}
 		if leader == first {
 			if transferred {
-				d.checked("transferred the leadership to %s", first.name)
+				d.checked("transferred leadership to %s", first.name)
 			}
 			return nil
 		}
@@ -266,7 +266,7 @@ func (d *cluster) makeFirstLead(ctx context.Context) error {
 		transferred = transferred || err == nil
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("transferring the leadership to %s: %w", first.name, errors.Join(ctx.Err(), err))
+			return fmt.Errorf("transferring leadership to %s: %w", first.name, errors.Join(ctx.Err(), err))
 		case <-tick.C:
 		}
 	}
@@ -343,9 +343,9 @@ func (d *cluster) supervise(ctx context.Context, n *node) {
 func (d *cluster) reportExit(n *node, c *child) {
 	running := d.running()
 	all := len(d.nodes)
-	consequence := "the cluster goes on with %d of %d"
+	consequence := "the cluster continues with %d of %d nodes"
 	if 2*running <= all {
-		consequence = "%d of %d is no majority, so writes wait"
+		consequence = "quorum is lost with %d of %d nodes running, so writes are blocked"
 	}
 	message := fmt.Sprintf("%s (pid %d) %s; "+consequence, n.name, c.pid(), c.ending(), running, all)
 	d.report.Event(Event{Event: "exited", Node: n.name, PID: c.pid(), Running: &running, Message: message})
@@ -359,7 +359,7 @@ func (d *cluster) restart(ctx context.Context, n *node) bool {
 	}
 	pid := n.process.Load().pid()
 	d.report.Event(Event{Event: "started", Node: n.name, PID: pid,
-		Message: fmt.Sprintf("started %s again (pid %d)", n.name, pid)})
+		Message: fmt.Sprintf("restarted %s (pid %d)", n.name, pid)})
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
 	if err := d.awaitReady(ctx, n); err != nil {
@@ -370,7 +370,7 @@ func (d *cluster) restart(ctx context.Context, n *node) bool {
 	}
 	running := d.running()
 	d.report.Event(Event{Event: "ready", Node: n.name, PID: pid, Running: &running,
-		Message: fmt.Sprintf("%s is ready again, %d of %d run", n.name, running, len(d.nodes))})
+		Message: fmt.Sprintf("%s is ready again; %d of %d nodes are running", n.name, running, len(d.nodes))})
 	return true
 }
 
@@ -393,7 +393,7 @@ func (d *cluster) followLeader(ctx context.Context) {
 		known = leader
 		knownTerm = term
 		d.report.Event(Event{Event: "leader", Node: leader.name, Term: term,
-			Message: fmt.Sprintf("%s leads now (term %d)", leader.name, term)})
+			Message: fmt.Sprintf("%s is the new leader (term %d)", leader.name, term)})
 	}
 }
 
@@ -439,7 +439,7 @@ func chooseRedisPorts(nodes []*node) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("the ports %d to %d are in use (lock listeners); choose another base with --port", first, first+redisPorts-1)
+	return fmt.Errorf("ports %d to %d are in use (Redis-compatible endpoints); choose another base port with --port", first, first+redisPorts-1)
 }
 
 var errPortInUse = errors.New("already in use")
@@ -460,7 +460,7 @@ func checkPorts(nodes []*node) error {
 		} {
 			err := settings.TryPort(use.network, net.JoinHostPort(use.host, strconv.Itoa(use.port)))
 			if errors.Is(err, syscall.EADDRINUSE) {
-				return fmt.Errorf("port %d is %w (%s %s); choose another base with --port", use.port, errPortInUse, n.name, use.what)
+				return fmt.Errorf("port %d is %w (%s %s); choose another base port with --port", use.port, errPortInUse, n.name, use.what)
 			}
 			if err != nil {
 				return fmt.Errorf("port %d cannot be used (%s %s): %w", use.port, n.name, use.what, err)

@@ -51,16 +51,16 @@ type Options struct {
 // wait forever for a majority.
 func (o *Options) Check() (err error) {
 	if o.Nodes != 1 && o.Nodes != 3 && o.Nodes != 5 {
-		return fmt.Errorf("--nodes: %d is not allowed; it must be 1, 3 or 5", o.Nodes)
+		return fmt.Errorf("--nodes: invalid value %d; it must be 1, 3 or 5", o.Nodes)
 	}
 	if o.Bind != "" && net.ParseIP(o.Bind) == nil {
-		return fmt.Errorf("--bind: %.80q is not allowed; it must be an IP address without a port, such as 0.0.0.0", o.Bind)
+		return fmt.Errorf("--bind: invalid value %.80q; it must be an IP address without a port, such as 0.0.0.0", o.Bind)
 	}
 	if o.Port != 0 && (o.Port < 1024 || o.Port > 65000) {
-		return fmt.Errorf("--port: %d is not allowed; it must be a port from 1024 to 65000, or 0 for free ports", o.Port)
+		return fmt.Errorf("--port: invalid value %d; it must be a port from 1024 to 65000, or 0 for free ports", o.Port)
 	}
 	if o.RaftMultiplier < 1 || o.RaftMultiplier > 10 {
-		return fmt.Errorf("--raft-multiplier: %d is not allowed; it must be a whole number from 1 to 10", o.RaftMultiplier)
+		return fmt.Errorf("--raft-multiplier: invalid value %d; it must be a whole number from 1 to 10", o.RaftMultiplier)
 	}
 	if o.DataDir == "" {
 		return nil
@@ -73,7 +73,7 @@ func (o *Options) Check() (err error) {
 		return fmt.Errorf("--data-dir: %w", err)
 	}
 	if len(held) > 0 && len(held) != o.Nodes {
-		return fmt.Errorf("--data-dir: %s holds a cluster of %s; use --nodes %d or another directory",
+		return fmt.Errorf("--data-dir: %s contains a cluster of %s; use --nodes %d or another directory",
 			o.DataDir, words.Count(len(held), "node", "nodes"), len(held))
 	}
 	return nil
@@ -249,7 +249,7 @@ func (d *cluster) makeKey(ctx context.Context, slug, name string) (string, error
 	}
 	made, err := tenant.CreateKey(ctx, types.NewKey{Name: keyName})
 	if err != nil {
-		return "", fmt.Errorf("creating a key of the tenant %q: %w", slug, err)
+		return "", fmt.Errorf("creating an API key for the tenant %q: %w", slug, err)
 	}
 	return made.Secret, nil
 }
@@ -264,7 +264,7 @@ func (d *cluster) makeLink(ctx context.Context, api string) (string, error) {
 		Name: keyName, Path: "/backoffice/t/" + tenantSlug, LinkSeconds: linkSeconds,
 	})
 	if err != nil {
-		return "", fmt.Errorf("making a link to the Backoffice: %w", err)
+		return "", fmt.Errorf("creating a Backoffice sign-in link: %w", err)
 	}
 	_, path, _ := strings.Cut(link.URL, "/backoffice/")
 	return api + "/backoffice/" + path, nil

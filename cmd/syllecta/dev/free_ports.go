@@ -38,7 +38,7 @@ func reserveFreeBlock(count int, bind string) (base int, reservation io.Closer, 
 		}
 	}
 	lastPort := firstBlockPort + blockRows*rowPorts - 1
-	return 0, nil, fmt.Errorf("too few ports from %d to %d are free; choose a base with --port", firstBlockPort, lastPort)
+	return 0, nil, fmt.Errorf("not enough free ports from %d to %d; choose a base port with --port", firstBlockPort, lastPort)
 }
 
 // reserveBlock reserves a block by listening for UDP on the block's base port. Only one process can listen there, so the

@@ -77,9 +77,9 @@ func (c *child) hasExited() bool {
 // ending describes how the process ended. Call it after exited is closed.
 func (c *child) ending() string {
 	if status, ok := c.state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-		return fmt.Sprintf("was ended by a signal (%s)", status.Signal())
+		return fmt.Sprintf("was terminated by a signal (%s)", status.Signal())
 	}
-	return fmt.Sprintf("ended with exit code %d", c.state.ExitCode())
+	return fmt.Sprintf("exited with code %d", c.state.ExitCode())
 }
 
 // terminate asks the process to shut down. It has no effect on a process that has ended.
@@ -145,7 +145,7 @@ func (n *notices) copy(log io.Writer, r io.Reader) {
 		if len(part) > 0 {
 			if _, writeErr := log.Write(part); writeErr != nil && !logFailed {
 				logFailed = true
-				n.show(warning{slog.LevelError.String(), "its log cannot be written: " + writeErr.Error()})
+				n.show(warning{slog.LevelError.String(), "cannot write the node's log: " + writeErr.Error()})
 			}
 			if atStart {
 				n.inspect(part)
@@ -194,7 +194,7 @@ func (n *notices) last() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.lastSeen == "" {
-		return "it said nothing"
+		return "it logged no warning or error"
 	}
 	return n.lastSeen
 }

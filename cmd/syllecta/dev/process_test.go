@@ -138,7 +138,7 @@ func TestNoticesSurviveAFullDisk(t *testing.T) {
 	t.Parallel()
 	n, shown := collect(new(bool))
 	n.copy(fullDisk{}, strings.NewReader(warnLine("one")+warnLine("two")))
-	if want := []string{"its log cannot be written: disk full", "one", "two"}; !slices.Equal(*shown, want) {
+	if want := []string{"cannot write the node's log: disk full", "one", "two"}; !slices.Equal(*shown, want) {
 		t.Errorf("got %q, want %q", *shown, want)
 	}
 }

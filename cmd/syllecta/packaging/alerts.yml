@@ -41,7 +41,7 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.job }} has no leader, or no node responds. Nothing can be written."
+          summary: "{{ $labels.job }} has no leader, or no node responds. All writes fail."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/majority-lost.md
 
       # The nodes have a leader, but none of those that respond is that leader.
@@ -52,7 +52,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: "The leader of {{ $labels.job }} runs, but {{ $labels.instance }} does not respond over HTTP. Requests probably fail."
+          summary: "The leader of {{ $labels.job }} is running, but {{ $labels.instance }} does not respond over HTTP. Requests are probably failing."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-unreachable.md
 
       - alert: SyllectaNodeUnreachable
@@ -81,7 +81,7 @@ groups:
         expr: changes(process_start_time_seconds[30m]) >= 5 and on (job, instance) last_over_time(syllecta_build_info[30m])
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.instance }} of {{ $labels.job }} keeps restarting. Its log says why."
+          summary: "{{ $labels.instance }} of {{ $labels.job }} keeps restarting. Check its log."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-down.md#a-node-keeps-restarting
 
       # This warning looks back five minutes. One bad moment leaves that window before the alert fires.
@@ -90,7 +90,7 @@ groups:
         for: 6m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) fails most requests to a route. syllecta doctor names the route and the error."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) fails most requests to a route. Run syllecta doctor to see the route and the error."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md
 
       # The warning is no error if a single client may have caused the failures, while other tenants are served.
@@ -99,7 +99,7 @@ groups:
         for: 6m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) fails most requests of one client. syllecta doctor names it."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) fails most requests of one client. Run syllecta doctor to see which."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md#only-one-tenant-is-affected
 
       - alert: SyllectaKeyExpired
@@ -107,7 +107,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "A client of {{ $labels.job }} still uses an API key that has expired. syllecta doctor names the key."
+          summary: "A client of {{ $labels.job }} still uses an API key that has expired. Run syllecta doctor to see which."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md#an-api-key-has-expired
 
       - alert: SyllectaStateDiffers
@@ -127,7 +127,7 @@ groups:
             The next failure of a node stops {{ $labels.job }}.
             {{- range printf `max by (node) (syllecta_warnings{code="node_down", job=%q} > 0
             and on (job, instance) syllecta_raft_has_leader == 1)` $labels.job | query | sortByLabel "node" }}
-            {{ .Labels.node }} is down or does not keep up.{{ end }}
+            {{ .Labels.node }} is down or lagging behind.{{ end }}
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-down.md
 
       # A node that is cut off sees all others as down. So a node without a leader is ignored while another node has one.
@@ -140,7 +140,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.node }} of {{ $labels.job }} is down or does not keep up."
+          summary: "{{ $labels.node }} of {{ $labels.job }} is down or lagging behind."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-down.md
 
       # This warning and those about slowness look back ten minutes. One bad moment leaves that window before the alert fires.
@@ -149,7 +149,7 @@ groups:
         for: 11m
         labels: {severity: ticket}
         annotations:
-          summary: "The lock listener of {{ $labels.node }} ({{ $labels.instance }}) cannot serve some commands."
+          summary: "The Redis-compatible endpoint of {{ $labels.node }} ({{ $labels.instance }}) cannot serve some commands."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/lock-listener.md#watch-it
 
       # The alert stays for an hour, because a blocked caller may not try again soon.
@@ -157,14 +157,14 @@ groups:
         expr: max by (job) (max_over_time(syllecta_warnings{code="keys_blocked"}[1h])) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "Lapsed locks in {{ $labels.job }} have rejected their callers. Resolve the locks."
+          summary: "Lapsed locks in {{ $labels.job }} are blocking retries. Resolve the locks."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/records.md#resolve-a-lapsed-or-stuck-lock
 
       - alert: SyllectaElections
         expr: max by (job) (syllecta_warnings{code="elections"}) > 0
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.job }} keeps electing leaders. Are processors or disks starved?"
+          summary: "{{ $labels.job }} keeps electing leaders. Check for overloaded CPUs or disks."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/slow-cluster.md
 
       - alert: SyllectaDiskLow
@@ -172,7 +172,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) has little free disk space, and refuses claims below the floor."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) is low on disk space, and will reject claims when its free space falls below the floor."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/disk-full.md
 
       - alert: SyllectaNoRoomForCopy
@@ -180,7 +180,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) has no room for a second copy of its data, which it needs after a long absence."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) has too little disk space for a second copy of its data, which it needs to catch up after a long outage."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/sizing.md
 
       - alert: SyllectaMemoryLow
@@ -196,7 +196,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) cannot save snapshots, so its log fills the disk. syllecta doctor says why."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) cannot save snapshots, so its log fills the disk. Run syllecta doctor to see why."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/snapshots-fail.md
 
       - alert: SyllectaSlowDisk
@@ -220,7 +220,7 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
-          summary: "A recovery has split {{ $labels.job }}, and both clusters run. A key may run twice."
+          summary: "A recovery has split {{ $labels.job }}, and both clusters are running. A key may run twice."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/two-clusters.md
 
       - alert: SyllectaNodeCloned
@@ -228,7 +228,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "A member of {{ $labels.job }} runs at two addresses. syllecta doctor names both."
+          summary: "A member of {{ $labels.job }} is running at two addresses. Run syllecta doctor to see both."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/cloned-machine.md
 
       - alert: SyllectaFilesUnusable
@@ -236,7 +236,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) would not start again. syllecta doctor names the file."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) would fail to restart. Run syllecta doctor to see which file is the cause."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md
 
       - alert: SyllectaSecretsDiffer
@@ -244,7 +244,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "The nodes of {{ $labels.job }} differ in a token or key. syllecta doctor names it."
+          summary: "The nodes of {{ $labels.job }} have different tokens or keys. Run syllecta doctor to see which."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md
 
       - alert: SyllectaSettingsDiffer
@@ -252,7 +252,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: "The nodes of {{ $labels.job }} differ in a setting that must be equal. syllecta doctor names it."
+          summary: "The nodes of {{ $labels.job }} have different values for a setting that must match. Run syllecta doctor to see which."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/SETTINGS.md#equal-settings
 
       - alert: SyllectaClockOff
@@ -285,7 +285,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) cannot write backups to its directory or bucket. syllecta doctor says why."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) cannot write backups to its directory or bucket. Run syllecta doctor to see why."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/backup.md#if-uploads-fail
 
       - alert: SyllectaBackupsOfOtherCluster
@@ -309,7 +309,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) has missed its scheduled backups. Its log says why."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) has missed its scheduled backups. Check its log."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/backup.md#check-the-scheduled-backups
 
       - alert: SyllectaErasureOverdue
@@ -317,7 +317,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) still has erased data in its files, long after their scrub was due. Its log says why."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) still has erased data in its files, long after their scrub was due. Check its log."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/ERASURE.md#when-the-bytes-are-gone
 
       - alert: SyllectaKekMissing
@@ -325,7 +325,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) lacks the key-encryption key for the webhooks of a tenant."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) is missing the key-encryption key for the webhooks of a tenant."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/kek-missing.md
 
       - alert: SyllectaDeliveriesHeld
@@ -342,7 +342,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "A destination takes no events from {{ $labels.job }}. syllecta doctor names it."
+          summary: "Deliveries from {{ $labels.job }} to a destination are failing. Run syllecta doctor to see which."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
 
       - alert: SyllectaDeliveriesLate
@@ -365,7 +365,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: "A source of {{ $labels.job }} rejects all webhooks. syllecta doctor names the source and the reason."
+          summary: "A source of {{ $labels.job }} rejects all webhooks. Run syllecta doctor to see the source and the reason."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#rejected-webhooks
 
       # The warning decides whether to alert. The counter only adds the providers.
@@ -376,7 +376,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.job }} refuses the signatures of {{ $labels.provider }}. Has a secret changed?"
+          summary: "{{ $labels.job }} rejects the signatures of {{ $labels.provider }}. Check whether a secret has changed."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#refused-webhooks
 
       - alert: SyllectaWarningsStale

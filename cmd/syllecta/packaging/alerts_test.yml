@@ -16,7 +16,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: bad}
             exp_annotations:
-              summary: bad has no leader, or no node responds. Nothing can be written.
+              summary: bad has no leader, or no node responds. All writes fail.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/majority-lost.md
 
   - name: NoLeader when all nodes are down
@@ -35,7 +35,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: bad}
             exp_annotations:
-              summary: bad has no leader, or no node responds. Nothing can be written.
+              summary: bad has no leader, or no node responds. All writes fail.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/majority-lost.md
 
   - name: NoLeader when all pods are gone, or hang in their start
@@ -57,11 +57,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: gone}
             exp_annotations:
-              summary: gone has no leader, or no node responds. Nothing can be written.
+              summary: gone has no leader, or no node responds. All writes fail.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/majority-lost.md
           - exp_labels: {severity: page, job: starting}
             exp_annotations:
-              summary: starting has no leader, or no node responds. Nothing can be written.
+              summary: starting has no leader, or no node responds. All writes fail.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/majority-lost.md
 
   - name: StateDiffers
@@ -91,7 +91,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: The lock listener of node1 (host1) cannot serve some commands.
+              summary: The Redis-compatible endpoint of node1 (host1) cannot serve some commands.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/lock-listener.md#watch-it
 
   - name: KeysBlocked
@@ -105,7 +105,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
-              summary: Lapsed locks in bad have rejected their callers. Resolve the locks.
+              summary: Lapsed locks in bad are blocking retries. Resolve the locks.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/records.md#resolve-a-lapsed-or-stuck-lock
 
   - name: Elections
@@ -119,7 +119,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
-              summary: bad keeps electing leaders. Are processors or disks starved?
+              summary: bad keeps electing leaders. Check for overloaded CPUs or disks.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/slow-cluster.md
 
   - name: DiskLow
@@ -134,7 +134,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) has little free disk space, and refuses claims below the floor.
+              summary: node1 (host1) is low on disk space, and will reject claims when its free space falls below the floor.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/disk-full.md
 
   - name: NoRoomForCopy
@@ -149,7 +149,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) has no room for a second copy of its data, which it needs after a long absence.
+              summary: node1 (host1) has too little disk space for a second copy of its data, which it needs to catch up after a long outage.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/sizing.md
 
   - name: MemoryLow
@@ -179,7 +179,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) cannot save snapshots, so its log fills the disk. syllecta doctor says why.
+              summary: node1 (host1) cannot save snapshots, so its log fills the disk. Run syllecta doctor to see why.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/snapshots-fail.md
 
   - name: SlowDisk
@@ -224,7 +224,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: bad}
             exp_annotations:
-              summary: A recovery has split bad, and both clusters run. A key may run twice.
+              summary: A recovery has split bad, and both clusters are running. A key may run twice.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/two-clusters.md
 
   - name: NodeCloned
@@ -239,7 +239,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: bad}
             exp_annotations:
-              summary: A member of bad runs at two addresses. syllecta doctor names both.
+              summary: A member of bad is running at two addresses. Run syllecta doctor to see both.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/cloned-machine.md
 
   - name: FilesUnusable
@@ -254,7 +254,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) would not start again. syllecta doctor names the file.
+              summary: node1 (host1) would fail to restart. Run syllecta doctor to see which file is the cause.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md
 
   - name: SecretsDiffer
@@ -269,7 +269,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
-              summary: The nodes of bad differ in a token or key. syllecta doctor names it.
+              summary: The nodes of bad have different tokens or keys. Run syllecta doctor to see which.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md
 
   - name: SettingsDiffer
@@ -284,7 +284,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
-              summary: The nodes of bad differ in a setting that must be equal. syllecta doctor names it.
+              summary: The nodes of bad have different values for a setting that must match. Run syllecta doctor to see which.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/SETTINGS.md#equal-settings
 
   - name: ClockOff
@@ -328,7 +328,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) cannot write backups to its directory or bucket. syllecta doctor says why.
+              summary: node1 (host1) cannot write backups to its directory or bucket. Run syllecta doctor to see why.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/backup.md#if-uploads-fail
 
   - name: BackupsOfOtherCluster
@@ -373,7 +373,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) has missed its scheduled backups. Its log says why.
+              summary: node1 (host1) has missed its scheduled backups. Check its log.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/backup.md#check-the-scheduled-backups
 
   - name: ErasureOverdue
@@ -388,7 +388,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) still has erased data in its files, long after their scrub was due. Its log says why.
+              summary: node1 (host1) still has erased data in its files, long after their scrub was due. Check its log.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/ERASURE.md#when-the-bytes-are-gone
 
   - name: KekMissing
@@ -403,7 +403,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) lacks the key-encryption key for the webhooks of a tenant.
+              summary: node1 (host1) is missing the key-encryption key for the webhooks of a tenant.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/kek-missing.md
 
   - name: DeliveriesHeld
@@ -433,7 +433,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
-              summary: A destination takes no events from bad. syllecta doctor names it.
+              summary: Deliveries from bad to a destination are failing. Run syllecta doctor to see which.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
 
   - name: DeliveriesLate
@@ -479,7 +479,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, provider: stripe}
             exp_annotations:
-              summary: bad refuses the signatures of stripe. Has a secret changed?
+              summary: bad rejects the signatures of stripe. Check whether a secret has changed.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#refused-webhooks
 
   - name: a dead node is named, and is not also reported as unreachable
@@ -500,14 +500,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, node: node3}
             exp_annotations:
-              summary: node3 of bad is down or does not keep up.
+              summary: node3 of bad is down or lagging behind.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-down.md
       - alertname: SyllectaNoFailureTolerance
         eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: page, job: bad}
             exp_annotations:
-              summary: The next failure of a node stops bad. node3 is down or does not keep up.
+              summary: The next failure of a node stops bad. node3 is down or lagging behind.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-down.md
       - {alertname: SyllectaNodeUnreachable, eval_time: 20m, exp_alerts: []}
       - {alertname: SyllectaLeaderUnreachable, eval_time: 20m, exp_alerts: []}
@@ -525,7 +525,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, node: node3}
             exp_annotations:
-              summary: node3 of bad is down or does not keep up.
+              summary: node3 of bad is down or lagging behind.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-down.md
 
   - name: an unreachable node pages only while it leads
@@ -552,7 +552,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: bad, instance: host2}
             exp_annotations:
-              summary: The leader of bad runs, but host2 does not respond over HTTP. Requests probably fail.
+              summary: The leader of bad is running, but host2 does not respond over HTTP. Requests are probably failing.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-unreachable.md
 
   - name: an expiring certificate keeps paging after the scrapes fail
@@ -602,7 +602,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: bad}
             exp_annotations:
-              summary: bad has no leader, or no node responds. Nothing can be written.
+              summary: bad has no leader, or no node responds. All writes fail.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/majority-lost.md
 
   - name: a change of leader does not reset SourceFailing
@@ -616,7 +616,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
-              summary: A destination takes no events from bad. syllecta doctor names it.
+              summary: Deliveries from bad to a destination are failing. Run syllecta doctor to see which.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
 
   - name: WarningsStale
@@ -664,7 +664,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) fails most requests to a route. syllecta doctor names the route and the error.
+              summary: node1 (host1) fails most requests to a route. Run syllecta doctor to see the route and the error.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md
 
   - name: RequestsFailing is a ticket for one client
@@ -679,7 +679,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) fails most requests of one client. syllecta doctor names it.
+              summary: node1 (host1) fails most requests of one client. Run syllecta doctor to see which.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md#only-one-tenant-is-affected
 
   - name: KeyExpired
@@ -695,7 +695,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
-              summary: A client of bad still uses an API key that has expired. syllecta doctor names the key.
+              summary: A client of bad still uses an API key that has expired. Run syllecta doctor to see which.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md#an-api-key-has-expired
 
   - name: SourceRefusing
@@ -711,7 +711,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
-              summary: A source of bad rejects all webhooks. syllecta doctor names the source and the reason.
+              summary: A source of bad rejects all webhooks. Run syllecta doctor to see the source and the reason.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#rejected-webhooks
 
   - name: CrashLoop, but not an upgrade with its rollback and a change of settings, nor another program
@@ -729,7 +729,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, instance: host1}
             exp_annotations:
-              summary: host1 of bad keeps restarting. Its log says why.
+              summary: host1 of bad keeps restarting. Check its log.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/node-down.md#a-node-keeps-restarting
       - {alertname: SyllectaCrashLoop, eval_time: 40m, exp_alerts: []}
 
@@ -784,7 +784,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: syllecta}
             exp_annotations:
-              summary: syllecta has no leader, or no node responds. Nothing can be written.
+              summary: syllecta has no leader, or no node responds. All writes fail.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/majority-lost.md
       - {alertname: SyllectaNoLeader, eval_time: 20m, exp_alerts: []}
 
@@ -799,5 +799,5 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, job: syllecta}
             exp_annotations:
-              summary: syllecta has no leader, or no node responds. Nothing can be written.
+              summary: syllecta has no leader, or no node responds. All writes fail.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/majority-lost.md

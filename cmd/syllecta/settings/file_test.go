@@ -16,7 +16,7 @@ func TestOutsizedFileIsRefusedCheaply(t *testing.T) {
 	for i := range 1_000 {
 		fmt.Fprintf(&fields, "k%d = 1\n", i)
 	}
-	const complicated = "is more than settings need"
+	const complicated = "list elements and nesting levels"
 	for name, c := range map[string]struct{ file, want string }{
 		"deep key":        {strings.Repeat("a.", 10_000) + "a = 1", complicated},
 		"shallower key":   {strings.Repeat("a.", 4_000) + "a = 1", `unknown setting "a.a.a.`},

@@ -35,7 +35,7 @@ func IsName(text string) bool { return namePattern.MatchString(text) }
 // identifier returns a setting whose value names a node or a cluster. The value may be empty if there is no default.
 func identifier(flag, def, usage string, to *string) setting {
 	return setting{name: flag, unit: "name", def: def, usage: usage,
-		allowed: "1 to 63 letters, digits, dots, dashes or underscores, a letter or digit first",
+		allowed: "1 to 63 letters, digits, dots, dashes or underscores, starting with a letter or digit",
 		set: func(value string) bool {
 			*to = value
 			if value == "" {
@@ -85,8 +85,8 @@ func span(name, units string, def, unit time.Duration, low, high int64, usage st
 func wholeNumber(unit string, low, high int64) string {
 	alternatives := map[string]string{
 		"bytes":        ", or a size such as 1MB",
-		"seconds":      ", or a time such as 7d",
-		"milliseconds": ", or a time such as 90s",
+		"seconds":      ", or a duration such as 7d",
+		"milliseconds": ", or a duration such as 90s",
 	}
 	return fmt.Sprintf("a whole number from %d to %d%s", low, high, alternatives[unit])
 }
@@ -99,7 +99,7 @@ func parseWhole(value string, low, high int64) (int64, bool) {
 // duration returns a setting for a duration that is given with its unit, such as 1m30s or 7d.
 func duration(name string, def, low, high time.Duration, usage string, to *time.Duration) setting {
 	return setting{name: name, unit: "duration", def: def.String(), usage: usage,
-		allowed: fmt.Sprintf("a time from %v to %v, with a unit such as ms, s, m, h or d", low, high),
+		allowed: fmt.Sprintf("a duration from %v to %v, with a unit such as ms, s, m, h or d", low, high),
 		set: func(value string) bool {
 			d, err := input.Duration(value)
 			*to = d

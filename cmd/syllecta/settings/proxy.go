@@ -31,17 +31,17 @@ func (n *Node) reconcileProxy(named func(string) string) error {
 	proxy := n.CallbackProxy
 	file := n.CallbackProxyPasswordFile
 	if proxy == nil && n.CallbackProxyResolves {
-		return fmt.Errorf("%s: also needs --callback-proxy", named("callback-proxy-resolves"))
+		return fmt.Errorf("%s: also requires --callback-proxy", named("callback-proxy-resolves"))
 	}
 	if file == "" {
 		return nil
 	}
 	if proxy == nil || proxy.User.Username() == "" {
-		return fmt.Errorf("%s: also needs --callback-proxy with a user, as http://user@host:3128",
+		return fmt.Errorf("%s: also requires --callback-proxy with a user, such as http://user@host:3128",
 			named("callback-proxy-password-file"))
 	}
 	if _, given := proxy.User.Password(); given {
-		return fmt.Errorf("%s: %s has a password already; leave out one of the two",
+		return fmt.Errorf("%s: %s already contains a password; set the password in only one place",
 			named("callback-proxy-password-file"), named("callback-proxy"))
 	}
 	return nil

@@ -286,10 +286,10 @@ func checked(values map[string]given) (Node, error) {
 		}
 		plain, err := s.plain(value)
 		if err != nil {
-			return Node{}, fmt.Errorf("%s: %.200q is not allowed: %w; it must be %s", spell(s), s.show(value), err, s.allowed)
+			return Node{}, fmt.Errorf("%s: invalid value %.200q: %w; it must be %s", spell(s), s.show(value), err, s.allowed)
 		}
 		if !s.set(plain) {
-			return Node{}, fmt.Errorf("%s: %.200q is not allowed; it must be %s", spell(s), s.show(value), s.allowed)
+			return Node{}, fmt.Errorf("%s: invalid value %.200q; it must be %s", spell(s), s.show(value), s.allowed)
 		}
 		if plain != s.def {
 			n.Changed = append(n.Changed, slog.String(s.key(), s.show(plain)))
@@ -324,7 +324,7 @@ func (n *Node) reconcile(spell func(setting) string) error {
 		return fmt.Errorf("%s is required: the directory where this node keeps its state", named("data-dir"))
 	}
 	if n.API.DefaultTTL > n.API.MaxRecordTTL {
-		return fmt.Errorf("%s: %d is not allowed; it must not exceed %s, which is %d", named("default-ttl-seconds"),
+		return fmt.Errorf("%s: invalid value %d; it must not exceed %s, which is %d", named("default-ttl-seconds"),
 			int64(n.API.DefaultTTL.Seconds()), named("max-record-ttl-seconds"), int64(n.API.MaxRecordTTL.Seconds()))
 	}
 
@@ -360,7 +360,7 @@ func (n *Node) reconcileFiles(named func(string) string) error {
 			}
 		}
 		if given != "" && missing != "" {
-			return fmt.Errorf("%s: also needs --%s", named(given), missing)
+			return fmt.Errorf("%s: also requires --%s", named(given), missing)
 		}
 	}
 	return nil
@@ -380,7 +380,7 @@ func (n *Node) reconcileHTTP(named func(string) string) error {
 	case isHostPort(n.Cluster.HTTPURL):
 		n.Cluster.HTTPURL = scheme + n.Cluster.HTTPURL
 	case n.HTTPCertFile != "" && !strings.HasPrefix(n.Cluster.HTTPURL, scheme):
-		return fmt.Errorf("%s: %q is refused because the API speaks TLS (%s); name it with https://",
+		return fmt.Errorf("%s: %q must begin with https://, because the API uses TLS (%s)",
 			named("http-advertise"), n.Cluster.HTTPURL, named("http-cert-file"))
 	}
 	return nil
@@ -396,7 +396,7 @@ func (n *Node) reconcileNodeAddresses(named func(string) string) error {
 			continue
 		}
 		if wire.advertise != "" && isWildcard(wire.advertise) {
-			return fmt.Errorf("%s: %q stands for every address, so that others cannot connect to it; name one address",
+			return fmt.Errorf("%s: %q is a wildcard address, which others cannot connect to; use a specific address",
 				named(wire.name+"-advertise"), wire.advertise)
 		}
 		if wire.advertise == "" && isWildcard(wire.listen) {
@@ -407,7 +407,7 @@ func (n *Node) reconcileNodeAddresses(named func(string) string) error {
 }
 
 func wildcardError(at, value, advertise string) error {
-	return fmt.Errorf("%s: %q stands for every address, so that others cannot connect to it; name one with --%s",
+	return fmt.Errorf("%s: %q is a wildcard address, which others cannot connect to; set a specific address with --%s",
 		at, value, advertise)
 }
 
@@ -419,15 +419,15 @@ func (n *Node) refusePublicPlaintext(named func(string) string) error {
 	for _, wire := range []struct{ name, listen, protection, danger, missing string }{
 		{"http", n.HTTPAddr, n.HTTPCertFile, "others on the network could read keys and records", "http-cert-file"},
 		{"redis", n.RedisAddr, n.HTTPCertFile, "others on the network could read API keys and locks", "http-cert-file"},
-		{"raft", n.Cluster.RaftAddr, n.Cluster.NodeCertFile, "anybody who reaches the port could change the data", "node-cert-file"},
-		{"gossip", n.Cluster.GossipAddr, n.Cluster.GossipKeyFile, "anybody who reaches the port could mislead nodes",
+		{"raft", n.Cluster.RaftAddr, n.Cluster.NodeCertFile, "anyone who can reach the port could change the data", "node-cert-file"},
+		{"gossip", n.Cluster.GossipAddr, n.Cluster.GossipKeyFile, "anyone who can reach the port could send false gossip to the nodes",
 			"gossip-key-file"},
 	} {
 		if wire.listen == "" || wire.protection != "" || isLoopback(wire.listen) {
 			continue
 		}
-		return fmt.Errorf("%s: %q is refused because without --%s %s is plain text, and %s; "+
-			"give that file (see syllecta tls init), or accept the risk with --allow-public-plaintext",
+		return fmt.Errorf("%s: %q is not a loopback address, and without --%s, %s traffic is unencrypted, so %s; "+
+			"set that file (see syllecta tls init), or accept the risk with --allow-public-plaintext",
 			named(wire.name+"-addr"), wire.listen, wire.missing, wire.name, wire.danger)
 	}
 	return nil
@@ -436,8 +436,9 @@ func (n *Node) refusePublicPlaintext(named func(string) string) error {
 // reconcileBootstrap refuses combinations that could create several clusters instead of one.
 func (n *Node) reconcileBootstrap(named func(string) string) error {
 	if n.Bootstrap && n.Cluster.BootstrapExpect != 0 {
-		return fmt.Errorf("%s: create a cluster either with one node (%s) or with several (%s)",
-			named("bootstrap"), named("bootstrap"), named("bootstrap-expect"))
+		return fmt.Errorf("%s cannot be combined with %s; use the first to create a single-node cluster, "+
+			"or the second for several nodes",
+			named("bootstrap"), named("bootstrap-expect"))
 	}
 
 	forming := "bootstrap-expect"
@@ -448,13 +449,14 @@ func (n *Node) reconcileBootstrap(named func(string) string) error {
 
 	switch {
 	case n.Cluster.GossipAddr == "" && (n.Cluster.BootstrapExpect != 1 || len(n.Cluster.Join) > 0):
-		return fmt.Errorf("%s: a node without gossip is a cluster of its own; it needs %s and no %s",
+		return fmt.Errorf("%s: without gossip, a node can only run as a single-node cluster; set %s and remove %s",
 			named("gossip-addr"), named("bootstrap"), named("join"))
 	case n.Cluster.BootstrapExpect == 1 && len(n.Cluster.Join) > 0:
-		return fmt.Errorf("%s: a node that creates a cluster of 1 (%s) cannot join another; leave out one of the two, or "+
-			"set --bootstrap-expect to the number of nodes that create the cluster together", named("join"), named(forming))
+		return fmt.Errorf("%s: a node that bootstraps a single-node cluster (%s) cannot join another; "+
+			"remove one of the two settings, or set --bootstrap-expect to the number of nodes that bootstrap the cluster together",
+			named("join"), named(forming))
 	case n.Cluster.NonVoter && n.Cluster.BootstrapExpect > 0:
-		return fmt.Errorf("%s: the nodes that create a cluster are voters; leave out this or %s",
+		return fmt.Errorf("%s cannot be combined with %s, because the nodes that bootstrap a cluster must be voters",
 			named("non-voter"), named(forming))
 	}
 	return nil

@@ -356,25 +356,26 @@ func TestMessages(t *testing.T) {
 		want string
 	}{
 		{[]string{"--raft-multiplier=11"},
-			`--raft-multiplier: "11" is not allowed; it must be a whole number from 1 to 10`},
-		{[]string{"--followers=proxy"}, `--followers: "proxy" is not allowed; it must be redirect or forward`},
+			`--raft-multiplier: invalid value "11"; it must be a whole number from 1 to 10`},
+		{[]string{"--followers=proxy"}, `--followers: invalid value "proxy"; it must be redirect or forward`},
 		{[]string{"--default-ttl-seconds=20", "--max-record-ttl-seconds=10"},
-			`--default-ttl-seconds: 20 is not allowed; it must not exceed --max-record-ttl-seconds, which is 10`},
-		{[]string{"--http-addr=0.0.0.0:4000"}, `--http-addr: "0.0.0.0:4000" stands for every address, so that others ` +
-			`cannot connect to it; name one with --http-advertise`},
-		{[]string{"--http-addr=10.0.0.1:4000"}, `--http-addr: "10.0.0.1:4000" is refused because without ` +
-			`--http-cert-file http is plain text, and others on the network could read keys and records; give that file ` +
+			`--default-ttl-seconds: invalid value 20; it must not exceed --max-record-ttl-seconds, which is 10`},
+		{[]string{"--http-addr=0.0.0.0:4000"}, `--http-addr: "0.0.0.0:4000" is a wildcard address, which others ` +
+			`cannot connect to; set a specific address with --http-advertise`},
+		{[]string{"--http-addr=10.0.0.1:4000"}, `--http-addr: "10.0.0.1:4000" is not a loopback address, and without ` +
+			`--http-cert-file, http traffic is unencrypted, so others on the network could read keys and records; set that file ` +
 			`(see syllecta tls init), or accept the risk with --allow-public-plaintext`},
-		{[]string{"--raft-addr=10.0.0.1:4100"}, `--raft-addr: "10.0.0.1:4100" is refused because without ` +
-			`--node-cert-file raft is plain text, and anybody who reaches the port could change the data; give that file ` +
+		{[]string{"--raft-addr=10.0.0.1:4100"}, `--raft-addr: "10.0.0.1:4100" is not a loopback address, and without ` +
+			`--node-cert-file, raft traffic is unencrypted, so anyone who can reach the port could change the data; set that file ` +
 			`(see syllecta tls init), or accept the risk with --allow-public-plaintext`},
-		{[]string{"--gossip-addr=10.0.0.1:4200"}, `--gossip-addr: "10.0.0.1:4200" is refused because without ` +
-			`--gossip-key-file gossip is plain text, and anybody who reaches the port could mislead nodes; give that file ` +
+		{[]string{"--gossip-addr=10.0.0.1:4200"}, `--gossip-addr: "10.0.0.1:4200" is not a loopback address, and without ` +
+			`--gossip-key-file, gossip traffic is unencrypted, so anyone who can reach the port ` +
+			`could send false gossip to the nodes; set that file ` +
 			`(see syllecta tls init), or accept the risk with --allow-public-plaintext`},
-		{[]string{"--node-ca-file=f", "--node-key-file=f"}, `--node-key-file: also needs --node-cert-file`},
-		{[]string{"--http-cert-file=f"}, `--http-cert-file: also needs --http-key-file`},
+		{[]string{"--node-ca-file=f", "--node-key-file=f"}, `--node-key-file: also requires --node-cert-file`},
+		{[]string{"--http-cert-file=f"}, `--http-cert-file: also requires --http-key-file`},
 		{[]string{"--http-cert-file=f", "--http-key-file=f", "--http-advertise=http://h"}, `--http-advertise: "http://h" ` +
-			`is refused because the API speaks TLS (--http-cert-file); name it with https://`},
+			`must begin with https://, because the API uses TLS (--http-cert-file)`},
 	} {
 		if _, err := load(t, c.args, nil, ""); err == nil || err.Error() != c.want {
 			t.Errorf("%v: got  %v\nwant %s", c.args, err, c.want)
@@ -400,22 +401,23 @@ var forming = []struct {
 	{[]string{"--bootstrap", "--gossip-addr="}, 1, ""},
 	{[]string{"--bootstrap-expect=1", "--gossip-addr="}, 1, ""},
 
-	{[]string{"--gossip-addr="}, 0, `--gossip-addr: a node without gossip is a cluster of its own; it needs --bootstrap and no --join`},
+	{[]string{"--gossip-addr="}, 0,
+		`--gossip-addr: without gossip, a node can only run as a single-node cluster; set --bootstrap and remove --join`},
 	{[]string{"--gossip-addr=", "--bootstrap-expect=3"}, 0,
-		`--gossip-addr: a node without gossip is a cluster of its own; it needs --bootstrap and no --join`},
+		`--gossip-addr: without gossip, a node can only run as a single-node cluster; set --bootstrap and remove --join`},
 	{[]string{"--gossip-addr=", "--bootstrap", "--join=h:1"}, 0,
-		`--gossip-addr: a node without gossip is a cluster of its own; it needs --bootstrap and no --join`},
-	{[]string{"--bootstrap", "--bootstrap-expect=3"}, 0, `--bootstrap: create a cluster either with one node ` +
-		`(--bootstrap) or with several (--bootstrap-expect)`},
-	{[]string{"--bootstrap", "--join=h:1"}, 0, `--join: a node that creates a cluster of 1 (--bootstrap) cannot join ` +
-		`another; leave out one of the two, or set --bootstrap-expect to the number of nodes that create the cluster together`},
-	{[]string{"--bootstrap-expect=1", "--join=h:1"}, 0, `--join: a node that creates a cluster of 1 (--bootstrap-expect) ` +
-		`cannot join another; leave out one of the two, or set --bootstrap-expect to the number of nodes that create the ` +
+		`--gossip-addr: without gossip, a node can only run as a single-node cluster; set --bootstrap and remove --join`},
+	{[]string{"--bootstrap", "--bootstrap-expect=3"}, 0, `--bootstrap cannot be combined with --bootstrap-expect; ` +
+		`use the first to create a single-node cluster, or the second for several nodes`},
+	{[]string{"--bootstrap", "--join=h:1"}, 0, `--join: a node that bootstraps a single-node cluster (--bootstrap) cannot join ` +
+		`another; remove one of the two settings, or set --bootstrap-expect to the number of nodes that bootstrap the cluster together`},
+	{[]string{"--bootstrap-expect=1", "--join=h:1"}, 0, `--join: a node that bootstraps a single-node cluster (--bootstrap-expect) ` +
+		`cannot join another; remove one of the two settings, or set --bootstrap-expect to the number of nodes that bootstrap the ` +
 		`cluster together`},
 	{[]string{"--non-voter", "--bootstrap"}, 0,
-		`--non-voter: the nodes that create a cluster are voters; leave out this or --bootstrap`},
+		`--non-voter cannot be combined with --bootstrap, because the nodes that bootstrap a cluster must be voters`},
 	{[]string{"--non-voter", "--bootstrap-expect=3", "--join=h:1"}, 0,
-		`--non-voter: the nodes that create a cluster are voters; leave out this or --bootstrap-expect`},
+		`--non-voter cannot be combined with --bootstrap-expect, because the nodes that bootstrap a cluster must be voters`},
 }
 
 func TestForming(t *testing.T) {

@@ -157,11 +157,11 @@ func (n *Node) table() []setting {
 			"create a new single-node cluster, unless the data directory already contains a cluster; other nodes can join later",
 			&n.Bootstrap),
 		integer("bootstrap-expect", "nodes", 0, 0, cluster.MaxBootstrapExpect,
-			"number of nodes that bootstrap a new cluster together (use the same number on each); with 0, the node only joins an existing cluster",
+			"number of nodes that bootstrap a new cluster together (use the same number on each, and remove the setting after the first start); with 0, the node only joins an existing cluster",
 			&n.Cluster.BootstrapExpect),
 		{
 			name: "join", unit: "host:port", list: true, set: n.setJoin,
-			allowed: "a host or IP address, a colon and a port; several are repeated or separated by commas",
+			allowed: "a host or IP address, a colon and a port; for several, repeat the flag or use commas",
 			usage:   "Raft addresses of other nodes, which this node contacts to find the cluster; the node's own address is ignored",
 		},
 		toggle("non-voter", "join as a non-voter, which replicates all data but never votes", &n.Cluster.NonVoter),
@@ -192,17 +192,18 @@ func (n *Node) table() []setting {
 		toggle("backup-compress", "compress scheduled backups with zstd", &n.Cluster.BackupCompress),
 		{
 			name: "backup-encrypt-to", unit: "key", list: true, set: n.setBackupRecipients, shown: shownIf(parseRecipients),
-			allowed: "a public key of age, as age-keygen -y prints it, and never a secret key; several are repeated or separated by commas",
-			usage:   "public key (recipient) for encrypting scheduled backups with the age tool; without a recipient, backups are not encrypted",
+			allowed: "an age public key, as printed by age-keygen -y, and never a secret key; for several, " +
+				"repeat the flag or use commas",
+			usage: "public key (recipient) for encrypting scheduled backups with the age tool; without a recipient, backups are not encrypted",
 		},
 		{
 			name: "backup-recipients-file", unit: "file", set: n.setBackupRecipientsFile, shown: shownUnlessIdentity,
-			allowed: "the path of a file with a public key of age in each line",
+			allowed: "the path of a file with one age public key per line",
 			usage:   "file containing additional age recipients for scheduled backups",
 		},
 		{
 			name: "s3-endpoint", unit: "url", set: n.setS3Endpoint, shown: shownIf(bucket.ParseEndpoint),
-			allowed: "a URL of http or https without a user or a path",
+			allowed: "an http or https URL without a user or a path",
 			usage:   "URL of the S3-compatible service; defaults to AWS_ENDPOINT_URL_S3 or AWS_ENDPOINT_URL, or else to AWS",
 		},
 		freeText("s3-region", "region", "", "a name, such as eu-central-1",
@@ -226,7 +227,7 @@ func (n *Node) table() []setting {
 			&n.KEKFile),
 		{
 			name: "callback-allow-cidr", unit: "cidr", list: true, set: n.setCallbackAllowCIDR, equal: setOf(&n.CallbackAllowCIDR),
-			allowed: "an address, a slash and a length, such as 10.1.0.0/16; several are repeated or separated by commas",
+			allowed: "a CIDR range, such as 10.1.0.0/16; for several, repeat the flag or use commas",
 			usage: "private address ranges to which events can be delivered, on any port and with or without TLS; by default, events are " +
 				"delivered only to public addresses over HTTPS, to prevent server-side request forgery (SSRF)",
 		},
@@ -235,13 +236,14 @@ func (n *Node) table() []setting {
 			&n.CallbackAllowListeners)),
 		{
 			name: "callback-ports", unit: "port", list: true, def: "443", set: n.setCallbackPorts, equal: setOf(&n.CallbackPorts),
-			allowed: "numbers from 1 to 65535; several are repeated or separated by commas",
+			allowed: "numbers from 1 to 65535; for several, repeat the flag or use commas",
 			usage:   "ports to which events can be delivered on public addresses",
 		},
 		{
 			name: "callback-proxy", unit: "url", set: n.setCallbackProxy, shown: shownProxy, equal: n.hasCallbackProxy,
-			allowed: "a URL of http or https without a path, such as http://user:password@10.0.0.5:3128, with %xx for special characters of the password",
-			usage:   "outgoing HTTP proxy for all deliveries, and for fetching PayPal's certificates; HTTP_PROXY is ignored",
+			allowed: "an http or https URL without a path, such as http://user:password@10.0.0.5:3128, " +
+				"with special characters in the password percent-encoded",
+			usage: "outgoing HTTP proxy for all deliveries, and for fetching PayPal's certificates; HTTP_PROXY is ignored",
 		},
 		freeText("callback-proxy-password-file", "file", "", "a file that only its owner can read",
 			"file containing the password for the user in callback-proxy", &n.CallbackProxyPasswordFile),
@@ -287,13 +289,14 @@ func (n *Node) table() []setting {
 		},
 		{
 			name: "public-url", unit: "url", set: n.setPublicURL, equal: n.publicURL,
-			allowed: "a URL of http or https with a host and without a path: the cluster needs a host name or a port of its own",
+			allowed: "an http or https URL with a host and without a path, because the cluster needs its own host name or port",
 			usage:   "URL at which users and providers reach the cluster, for example through a load balancer; defaults to the host of each request",
 		},
 		{
 			name: "trusted-proxies", unit: "cidr", list: true, set: n.setTrustedProxies,
-			allowed: "an address or a range, such as 10.0.0.5 or 10.1.0.0/16, but not all addresses; several are repeated or separated by commas",
-			usage:   "proxies whose X-Forwarded-For header is trusted to identify the client, for the audit log and per-address limits",
+			allowed: "an address or a range, such as 10.0.0.5 or 10.1.0.0/16, but not all addresses; for several, " +
+				"repeat the flag or use commas",
+			usage: "proxies whose X-Forwarded-For header is trusted to identify the client, for the audit log and per-address limits",
 		},
 		equal(timeOf(&n.API.SessionIdle), duration("session-idle", api.DefaultSessionIdle, time.Minute, 12*time.Hour,
 			"idle timeout of a Backoffice session, measured from the last click", &n.API.SessionIdle)),

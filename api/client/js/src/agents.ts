@@ -38,7 +38,7 @@ export function guard<Params extends unknown[], T>(
   execute: (...params: Params) => T | PromiseLike<T>,
 ): (...params: Params) => Promise<T> {
   const { tool, key, run, leaseMs, ttlSeconds, safeErrors, waitMs = 0 } = options
-  if (!tool) throw new TypeError("guard needs tool, the name of the tool")
+  if (!tool) throw new TypeError("guard requires the option tool, which is the tool's name")
   if (!key === !run) throw new TypeError("guard needs either key or run, to tell a repeated call from a new one")
   checkOptions(options)
   checkSafeErrors(safeErrors)

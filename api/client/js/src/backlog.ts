@@ -57,7 +57,7 @@ export class Backlog {
     const { kind, scope, bytes } = report
     this.#dropAbandoned()
     if (this.#used[kind].count < maxReports && this.#used[kind].bytes + bytes <= maxBytes) return void this.#repeat(report, this.#enter(kind, bytes))
-    if (!this.#warned) warn(scope, "too many reports wait for the cluster, so further results stay unsaved, or further keys stay locked")
+    if (!this.#warned) warn(scope, "too many reports (saves and releases) are pending; results may be lost, and keys may stay locked")
     this.#warned = true
   }
 

@@ -194,7 +194,7 @@ export class Syllecta {
     const claiming: ClaimOptions & Hidden = { ...options, waitMs, [waiter]: waiting }
     for (let grants = 0; grants < maxGrants; grants++) {
       const { lock, record, retryAfterMs } = await claimUnlessHeld(id, (options) => this.claim(scope, key, options), claiming, call)
-      if (record) throw new SyllectaError("already_completed", "the record is completed, so it has no lock; claim returns its result")
+      if (record) throw new SyllectaError("already_completed", "the record is already completed, so it cannot be locked; use claim to get its result")
       if (!lock) throw inProgress(id, retryAfterMs, this.#transport.explainWait(id) ?? adviceFor(waiting))
       if (await lock.startRenewing().begin(() => {}, { signal: options.signal })) return lock
     }
@@ -222,7 +222,7 @@ export class Syllecta {
   async save(scope: string, key: Key, result: Result): Promise<void> {
     const body = encodeResult(nameOf(scope, key), result)
     // A second attempt could complete the next caller's lock.
-    const doubt = "the result may or may not be saved; read the record before you save it again"
+    const doubt = "the result may or may not have been saved; read the record before you save it again"
     await this.#transport.call({ method: "PUT", path: "/v1/record", body: () => body, doubt })
   }
 
@@ -234,7 +234,7 @@ export class Syllecta {
       path: "/v1/record",
       body: () => JSON.stringify({ ...id, ifState }),
       // A second attempt could delete the next caller's lock.
-      doubt: "the record may or may not be deleted; read it before you delete it again",
+      doubt: "the record may or may not have been deleted; read it before you delete it again",
     })
     return value.existed
   }
@@ -260,7 +260,7 @@ export class Syllecta {
     const suffix = atMostOnce ? `#${randomHex(16)}` : ""
     const fingerprint = (options.fingerprint ?? "") + suffix
     if (byteLength(fingerprint) > maxFingerprintBytes) {
-      throw new RangeError(`fingerprint must have at most ${maxFingerprintBytes - suffix.length} bytes`)
+      throw new RangeError(`fingerprint must be at most ${maxFingerprintBytes - suffix.length} bytes long`)
     }
     const fields = { scope, key: id.key, owner: options.owner ?? defaultOwner(), lockMs, ttlSeconds, fingerprint: fingerprint || undefined }
     // A program that has chosen the owner may claim again with it.
@@ -391,10 +391,10 @@ export class Syllecta {
       return { ...claim, mismatch: other }
     }
     if (state === "lapsed") {
-      const remedy = "check it, then save or delete the record"
+      const remedy = "find out what happened, then save or delete the record"
       const advice = "if the work only failed to parse its own input, parse before once, or name that error in safeErrors"
       const named = owner ? `; the lock's owner is ${owner}` : ""
-      throw new SyllectaError("outcome_unknown", `an earlier caller began the work and saved no result; ${remedy}${named}; ${advice}`)
+      throw new SyllectaError("outcome_unknown", `an earlier caller started the work but saved no result; ${remedy}${named}; ${advice}`)
     }
     return record ? { record } : { retryAfterMs: state === "absent" ? 1 : defaultRetryAfterMs, mismatch: other }
   }
@@ -444,7 +444,7 @@ function claimUnlessHeld(id: RecordID, ask: (options: ClaimOptions) => Promise<C
     const claim = await ask(hold.returned === call() ? { ...options, waitMs: 0 } : options)
     const { retryAfterMs } = claim
     if (retryAfterMs === undefined || hold.ended || !hold.covers(id)) return claim
-    const message = `the calling function holds this key of the scope ${JSON.stringify(id.scope)}; use another scope or key`
+    const message = `the calling function already holds this key in scope ${JSON.stringify(id.scope)}; use a different scope or key`
     throw new SyllectaError("reentrant", message, { retryAfterMs })
   })
 }

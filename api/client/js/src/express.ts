@@ -56,7 +56,7 @@ async function bodyOf(req: Request, res: Response): Promise<Body> {
   // A parser was first. Unless it has kept the bytes, as Nest can, its result has to stand for them.
   const { rawBody, file, files } = req as { rawBody?: unknown; file?: Upload; files?: Record<string, Upload | Upload[]> }
   const body = rawBody ?? req.body
-  if (body === undefined) throw new TypeError("the request's body is already read; put the idempotency middleware first, or set fingerprint")
+  if (body === undefined) throw new TypeError("the request body has already been read; put the idempotency middleware first, or set fingerprint")
   if (body instanceof Uint8Array || typeof body === "string") return { start: typeof body === "string" ? utf8(body) : body }
 
   const start = utf8(JSON.stringify(body))

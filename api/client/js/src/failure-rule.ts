@@ -50,8 +50,8 @@ export class FailureRule {
   #warnOfGuess(status: number): void {
     if (this.#warned) return
     this.#warned = true
-    const advice = "name the statuses that prove that nothing happened with releaseStatuses, which may be empty"
-    warn(this.#options.scope, `the status ${status} has freed a protected key, so the work may take effect twice; ${advice}`)
+    const advice = "set releaseStatuses to the statuses that guarantee that nothing happened, or to an empty list"
+    warn(this.#options.scope, `released a protected key after status ${status}, so the work may run twice; ${advice}`)
   }
 }
 
@@ -61,6 +61,6 @@ function checkReleaseStatuses({ releaseStatuses, atMostOnce, keepServerErrors }:
   if (!Array.isArray(releaseStatuses) || !releaseStatuses.every((status) => status === 408 || isServerError(status))) {
     throw new TypeError("releaseStatuses must be a list of statuses, each 408 or 500 to 599, such as [] or [503]")
   }
-  if (!atMostOnce) throw new TypeError("releaseStatuses needs atMostOnce")
-  if (keepServerErrors && releaseStatuses.some(isServerError)) throw new TypeError("releaseStatuses has a 5xx, but keepServerErrors saves every 5xx")
+  if (!atMostOnce) throw new TypeError("releaseStatuses requires atMostOnce")
+  if (keepServerErrors && releaseStatuses.some(isServerError)) throw new TypeError("releaseStatuses contains a 5xx status, but keepServerErrors saves every 5xx")
 }

@@ -32,6 +32,6 @@ export function isSafe(safe: SafeErrors, error: unknown): boolean {
 export function warnOfGuess(warned: Set<string>, scope: string, error: unknown): void {
   if (warned.has(scope) || warned.size >= maxWarnedScopes) return
   warned.add(scope)
-  const advice = "name the errors that prove that nothing happened with safeErrors"
-  warn(scope, `an unknown error of the type ${error?.constructor?.name || typeof error} has freed a protected key, so the work may take effect twice; ${advice}`)
+  const advice = "use safeErrors to list the errors that guarantee that nothing happened"
+  warn(scope, `released a protected key after an unrecognized error of type ${error?.constructor?.name || typeof error}, so the work may run twice; ${advice}`)
 }

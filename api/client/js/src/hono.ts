@@ -27,7 +27,7 @@ export function idempotency<E extends Env = any>(syllecta: Syllecta, options: Id
     const handlers = watchHandlers(c)
     const ran = next().then(() => {
       recorder.threw = c.error !== undefined
-      if (!c.finalized) throw new TypeError("the handler has returned no response") // c.res would make up an empty 200
+      if (!c.finalized) throw new TypeError("the handler returned no response") // c.res would make up an empty 200
       return c.res
     })
     const first = await ran.catch(() => undefined)

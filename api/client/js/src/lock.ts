@@ -347,7 +347,7 @@ export class Lock {
       if (call.kind === "save") this.#settled = true
     } catch (error) {
       if (!isVerdict(error) && this.#last === call) this.#endLater(call, error as SyllectaError)
-      if (hasCode(error, "already_completed")) throw new SyllectaError("lock_lost", "another caller has saved its result", { cause: error })
+      if (hasCode(error, "already_completed")) throw new SyllectaError("lock_lost", "another caller has already saved a result", { cause: error })
       throw error
     } finally {
       this.#close()

@@ -68,7 +68,7 @@ export class Memory {
       "POST /v1/record/release": this.#release,
     }
     const action = actions[`${method} ${path.split("?")[0]}`]
-    if (!action) throw new Refusal(404, "not_found", "the fake serves only the requests about one record")
+    if (!action) throw new Refusal(404, "not_found", "the fake supports only single-record requests")
     check(request)
     const response = action.call(this, this.find(request), request)
     return typeof response === "string" ? response : JSON.stringify(response)
@@ -87,7 +87,7 @@ export class Memory {
   #claim(entry: Entry | undefined, request: Fields): object | string {
     const state = this.state(entry)
     if (entry?.fingerprint && request.fingerprint && entry.fingerprint !== request.fingerprint) {
-      throw new Refusal(422, "fingerprint_mismatch", "the record belongs to a request with another fingerprint", { state, fingerprint: entry.fingerprint })
+      throw new Refusal(422, "fingerprint_mismatch", "the record belongs to a request with a different fingerprint", { state, fingerprint: entry.fingerprint })
     }
     if (entry?.result) return withRecord({ cached: true }, entry)
     if (!entry || state === "lapsed") {
@@ -132,7 +132,7 @@ export class Memory {
     if (entry?.result) {
       const saved = entry.result
       if (saved.status !== status || saved.headers !== headers || saved.body !== body) {
-        throw new Refusal(409, "already_completed", "the record is completed with another value")
+        throw new Refusal(409, "already_completed", "the record is already completed with a different result")
       }
     } else {
       if (request.token) held(entry, request)
@@ -210,7 +210,7 @@ function withRecord(response: object, entry: Entry): object | string {
 
 function held(entry: Entry | undefined, { token }: Fields): Entry {
   if (!token) throw new Refusal(400, "missing_field", "token is missing")
-  if (!entry || entry.result || entry.token !== token) throw new Refusal(409, "lock_lost", "the token holds no lock on this record")
+  if (!entry || entry.result || entry.token !== token) throw new Refusal(409, "lock_lost", "the token does not hold the lock on this record")
   return entry
 }
 
@@ -223,19 +223,19 @@ function check(request: Fields): void {
     const value = request[name as keyof typeof maxBytes]
     if (value === undefined) continue
     expect(typeof value === "string" && value && byteLength(value) <= limit, `${name} is not 1 to ${limit} bytes long`)
-    expect(!/[\p{Cc}\p{Cs}]/u.test(value), `${name} contains a control character, or half a character`)
+    expect(!/[\p{Cc}\p{Cs}]/u.test(value), `${name} contains a control character or an unpaired surrogate`)
   }
   for (const [name, [low, high]] of Object.entries(ranges)) {
     const value = request[name as keyof typeof ranges] ?? low
     expect(Number.isInteger(value) && value >= low && value <= high, `${name} is not a whole number between ${low} and ${high}`)
   }
-  expect(!request.lockMs || request.lockMs >= minLeaseMs, `lockMs is neither 0 nor at least ${minLeaseMs}`)
-  expect(request.token === undefined || /^[0-9a-f]{32}$/.test(request.token), "token is not one that a claim returns")
+  expect(!request.lockMs || request.lockMs >= minLeaseMs, `lockMs must be 0 or at least ${minLeaseMs}`)
+  expect(request.token === undefined || /^[0-9a-f]{32}$/.test(request.token), "token is invalid; use the token that the claim returned")
   for (const name of ["scope", "key"] as const) if (!request[name]) throw new Refusal(400, "missing_field", `${name} is missing`)
 }
 
 function checkChoice({ ifState }: Fields, states: string[]): void {
-  expect(ifState === undefined || states.includes(ifState), `ifState is none of ${states.join(", ")}`)
+  expect(ifState === undefined || states.includes(ifState), `ifState must be one of ${states.join(", ")}`)
 }
 
 function checkResult(headersText: string, body: string): void {

@@ -80,8 +80,8 @@ export class Gate<Req extends object> {
   readonly #failures: FailureRule
 
   constructor(syllecta: Syllecta, options: IdempotencyOptions<Req>) {
-    if (!options?.scope || utf8(options.scope).length > maxScopeBytes) throw new TypeError(`scope must have 1 to ${maxScopeBytes} bytes`)
-    if (typeof options.principal !== "function") throw new TypeError("principal must be a function that names the customer of a request")
+    if (!options?.scope || utf8(options.scope).length > maxScopeBytes) throw new TypeError(`scope must be 1 to ${maxScopeBytes} bytes long`)
+    if (typeof options.principal !== "function") throw new TypeError("principal must be a function that returns the ID of the request's customer")
     const { methods = ["POST", "PATCH"] } = options
     if (!Array.isArray(methods) || methods.length === 0 || !methods.every((method) => typeof method === "string" && /^[\w-]+$/.test(method))) {
       throw new TypeError('methods must be a list of HTTP methods, such as ["POST", "PUT"]')
@@ -108,13 +108,13 @@ export class Gate<Req extends object> {
     const holders = [request, enclosing ?? request]
     const header = incoming.header("idempotency-key")
     if (!this.protects(incoming.method) || (header === undefined && !required)) return {}
-    if (header === undefined) return this.#problem(400, "Idempotency-Key is missing", "Send the header Idempotency-Key, with a UUID for example.")
+    if (header === undefined) return this.#problem(400, "Idempotency-Key is missing", "Send an Idempotency-Key header, such as a random UUID.")
     const key = parseKey(header)
     if (!key) return this.#problem(400, "Idempotency-Key is not valid", "The key must have 1 to 255 printable ASCII characters, bare or in quotes.")
 
     const principal = await this.#options.principal(request)
     if (!principal || typeof principal !== "string") {
-      throw new TypeError("principal must return a string that is not empty; authenticate before the idempotency middleware")
+      throw new TypeError("principal must return a non-empty string; authenticate before the idempotency middleware")
     }
     const recordKey = `${(await sha256(utf8(principal))).slice(0, 32)}:${key}`
     const name = JSON.stringify([scope, recordKey])
@@ -201,7 +201,7 @@ export class Gate<Req extends object> {
 
   #refused(error: SyllectaError, trace: Trace, key: string) {
     if (error.code === "outcome_unknown") {
-      warn(this.#options.scope, `the blocked key ${JSON.stringify(key)} has refused a retry: ${error.message}`)
+      warn(this.#options.scope, `rejected a retry because the key ${JSON.stringify(key)} is blocked: ${error.message}`)
       const title = "The outcome for this Idempotency-Key is unknown"
       return this.#problem(409, title, "The first request was interrupted, and is not run again.", { code: "outcome_unknown" })
     }
@@ -210,7 +210,7 @@ export class Gate<Req extends object> {
       trace.beginWork()
       return {}
     }
-    return this.#problem(503, "Idempotency-Key cannot be checked", "The request was not processed. Repeat it later.", { retryAfterMs: error.retryAfterMs })
+    return this.#problem(503, "Idempotency-Key cannot be checked", "The request was not processed. Retry it later.", { retryAfterMs: error.retryAfterMs })
   }
 
   readonly #report = (error: unknown) => {

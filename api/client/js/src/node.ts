@@ -27,7 +27,7 @@ export function peek(stream: Readable, res: ServerResponse): Promise<Body> {
   return new Promise((resolve, reject) => {
     const chunks: Buffer[] = []
     let size = 0
-    const closed = () => reject(Object.assign(new Error("the client left before its request was complete"), { status: 400 }))
+    const closed = () => reject(Object.assign(new Error("the client disconnected before its request was complete"), { status: 400 }))
     function read() {
       while (stream.readableLength > 0 && size <= startBytes) {
         chunks.push(Buffer.from(stream.read()))

@@ -37,7 +37,7 @@ export function harmless(observer: Observer): Observer {
     try {
       await observer(observation)
     } catch (error) {
-      if (!warned) warn(scope, `the observer has failed, and further failures are not logged: ${messageOf(error)}`)
+      if (!warned) warn(scope, `the observer failed, and further failures are not logged: ${messageOf(error)}`)
       warned = true
     }
   }

@@ -50,7 +50,7 @@ export function problemOf(url: URL, { status, retryAfter }: Pick<HTTPResponse, "
   const unexpected =
     status === 0
       ? "browsers hide redirects: run the cluster with --followers=forward"
-      : `the response of ${url.host} (status ${status}) is not one of Syllecta's API`
+      : `the response from ${url.host} (status ${status}) is not a Syllecta API response`
   const error = new SyllectaError(problem.code ?? "bad_response", problem.detail ?? unexpected, {
     status,
     requestId: problem.requestId,

@@ -42,7 +42,7 @@ export class FakeSyllecta extends Syllecta {
    */
   async crash(point: "beforeWork" | "beforeSave", action: () => unknown): Promise<void> {
     if (point !== "beforeWork" && point !== "beforeSave") throw new TypeError('point must be "beforeWork" or "beforeSave"')
-    if (this.#cluster.crash) throw new Error("another crash is waiting; simulate one at a time")
+    if (this.#cluster.crash) throw new Error("another crash is pending; simulate one at a time")
     const crash = (this.#cluster.crash = { point, happened: false })
     try {
       await action()
@@ -51,6 +51,6 @@ export class FakeSyllecta extends Syllecta {
     } finally {
       this.#cluster.crash = undefined
     }
-    if (!crash.happened) throw new Error(`nothing crashed: no holder reached the point ${point}`)
+    if (!crash.happened) throw new Error(`nothing crashed: no holder reached the crash point ${point}`)
   }
 }

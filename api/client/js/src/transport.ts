@@ -64,7 +64,7 @@ export class Transport {
     // fetch would quote a malformed key in its error.
     if (!/^[!-~]+$/.test(this.#apiKey)) throw new TypeError("the API key is missing or malformed: set SYLLECTA_API_KEY, or pass apiKey")
     this.#timeoutMs = options.timeoutMs ?? defaultTimeoutMs
-    if (!(this.#timeoutMs > 0)) throw new RangeError("timeoutMs must be more than 0")
+    if (!(this.#timeoutMs > 0)) throw new RangeError("timeoutMs must be greater than 0")
     this.#batching = options.batching ?? undefined
     if (typeof (this.#batching ?? true) !== "boolean") throw new TypeError("batching must be true or false")
     this.#hasOwnFetch = Boolean(options.fetch)
@@ -224,7 +224,7 @@ export class Transport {
     let url = new URL(this.#urlOf(at, path))
     for (let redirects = 0; ; redirects++) {
       const { origin } = url
-      if (!this.#silence.admits(origin)) throw new SyllectaError("no_connection", `no response from ${url.host}: it is silent`)
+      if (!this.#silence.admits(origin)) throw new SyllectaError("no_connection", `no response from ${url.host}: skipped because it stopped responding`)
       const sentAt = now()
       const dueAt = sentAt + waitMs + patienceMs + Math.floor(largestPart / uploadBytesPerMs)
       for (const attempt of attempts) Object.assign(attempt, { origin, sentAt, dueAt })
@@ -287,7 +287,7 @@ function parseJSON(text: string): object {
 
 function parseServer(text: string): URL {
   if (/^https?:\/\/[^\s@?#]+$/i.test(text.trim()) && URL.canParse(text)) return new URL(text)
-  throw new TypeError(`SYLLECTA_SERVER, or servers, must be URLs such as ${defaultServer}, without a user or a query`)
+  throw new TypeError(`SYLLECTA_SERVER, or servers, must be URLs such as ${defaultServer}, without credentials or a query`)
 }
 
 function env(name: string): string | undefined {

@@ -28,9 +28,9 @@ export async function saveValue(scope: string, encode: () => unknown, complete: 
   } catch (error) {
     reason = error
   }
-  if (result?.json && result.json.length > maxJSONLength) reason = new RangeError(`its JSON has more than ${maxJSONLength} bytes`)
+  if (result?.json && result.json.length > maxJSONLength) reason = new RangeError(`its JSON is larger than ${maxJSONLength} bytes`)
   else if (result && !(reason = await refusalOf(complete, result, (refusal) => saveNotKept(scope, refusal, complete)))) {
-    if (losses.length) warn(scope, `JSON has lost ${losses.join(", ")}; return plain data, or pass encode and decode`)
+    if (losses.length) warn(scope, `JSON encoding lost ${losses.join(", ")}; return plain data, or pass encode and decode`)
     return result
   }
   await saveNotKept(scope, reason, complete)

@@ -53,7 +53,7 @@ function follow(source: ReadableStreamDefaultReader<Uint8Array>, skipBytes: numb
   const rest = new Rest(async () => {
     // A handler that still reads in the background misses nothing.
     if (!body.locked) {
-      handler?.error(new TypeError("the request's body was dropped, because its response is sent"))
+      handler?.error(new TypeError("the request body was discarded, because the response has already been sent"))
       handler = undefined
     }
     while (rest.state === "open") await pass()

@@ -75,7 +75,7 @@ async function find<T>(scope: string, reconcile: Work<Finding<T>>, view: View): 
   const finding = await reconcile(view)
   if (typeof finding?.happened !== "boolean") throw new TypeError("reconcile must return { happened: true, value } or { happened: false }")
   if (finding.happened && Array.isArray(finding.value) && finding.value.length === 0) {
-    warn(scope, "reconcile has found an empty array, which is saved as the result; if a search has no match, return { happened: false }")
+    warn(scope, "reconcile found an empty array, which is saved as the result; if a search has no match, return { happened: false }")
   }
   return finding
 }
@@ -137,7 +137,7 @@ async function guarded<T>(lock: Lock, action: Work<T>, options: Options<unknown>
 export function explainMismatch(mismatch: SyllectaError, { reconcileOthers }: { reconcileOthers?: boolean }): SyllectaError {
   if (reconcileOthers) return mismatch
   const { code, message, status, requestId } = mismatch
-  const advice = "that request may have had its effect, so retry it first, or add reconcileOthers if reconcile searches by the key alone"
+  const advice = "that request may have taken effect, so retry it first, or add reconcileOthers if reconcile searches by the key alone"
   return new SyllectaError(code, `${message}; ${advice}`, { status, requestId })
 }
 

@@ -100,7 +100,7 @@ class Batcher:
                     continue
                 if operation.unwanted and operation.kind == b"claim" and not operation.tried:
                     operation.timer.cancel()
-                    operation.fail(Unavailable("the caller has left"))
+                    operation.fail(Unavailable("the caller stopped waiting"))
                     continue
                 operation.tried = operation.under_way = True
                 taken.append(operation)

@@ -194,7 +194,7 @@ class Call:
             if response.status == 200:
                 results = _results_in(response) if self.is_batch else [_json.fields(response.content.decode())]
                 if self._kind and not self.is_batch and not _OUR_FIELDS & results[0].keys():
-                    raise ValueError("the response is not that of a Syllecta server")
+                    raise ValueError("the response is not a Syllecta API response")
                 self._servers.preferred, self.sent = attempt.server, exchange.sent
                 return results
             if response.status != 307:
@@ -248,7 +248,7 @@ def problem_of(status: int, problem: dict[str, Any], operation: bytes = b"") -> 
     elif not code and status >= 500:
         temporary = (operation, status) != (b"batch", 501)
     kind = Unavailable if temporary else _BY_CODE.get(code, SyllectaError)
-    error = kind(problem.get("detail") or problem.get("title") or f"the server responds with status {status}")
+    error = kind(problem.get("detail") or problem.get("title") or f"the server responded with status {status}")
     error.code, error.status, error.request_id = code, status, problem.get("requestId", "")
     error.retry_after = wait_ms / 1000 if isinstance(wait_ms := problem.get("retryAfterMs"), int | float) else 0
     if isinstance(error, FingerprintMismatch) and "state" in problem:

@@ -296,7 +296,7 @@ class Owner:
             raise self._reentrant()
 
     def _reentrant(self) -> Reentrant:
-        return Reentrant(f"the calling work itself holds the lock of {self._scope}/{self._key}; give each action its own scope")
+        return Reentrant(f"the calling function already holds the lock of {self._scope}/{self._key}; give each action its own scope")
 
     def read(self) -> Steps[dict[str, Any]]:
         """Returns the record's state, and its fingerprint and owner if it has them. record_of finds the result in it."""
@@ -394,7 +394,7 @@ def _refresh(lock: Lock) -> Steps[None]:
 
 def explain_mismatch(mismatch: FingerprintMismatch) -> FingerprintMismatch:
     """Adds the remedies to the mismatch with another request that has no result yet."""
-    advice = "that request may have had its effect, so retry it first, or set reconcile_others if reconcile searches by the key alone"
+    advice = "that request may have taken effect, so retry it first, or set reconcile_others if reconcile searches by the key alone"
     mismatch.args = (f"{mismatch}; {advice}",)
     return mismatch
 

@@ -82,7 +82,7 @@ def build_dataclass(cls: Any, fields: dict[str, object]) -> object:
         elif field.default_factory is not dataclasses.MISSING:
             object.__setattr__(value, field.name, field.default_factory())
         elif field.init:
-            raise ValueError(f"the record lacks the field {field.name} of {cls.__name__}")
+            raise ValueError(f"the record is missing the field {field.name} of {cls.__name__}")
     getattr(value, "__dict__", {}).update((name, each) for name, each in fields.items() if not hasattr(cls, name))
     return value
 
@@ -95,5 +95,5 @@ def build_model(cls: Any, fields: dict[str, object], given: set[str]) -> object:
         value, declared = cls.construct(_fields_set=given, **fields), cls.__fields__
     vars(value).update((name, each) for name, each in fields.items() if name in declared)  # a name can be another field's alias
     if missing := declared.keys() - vars(value).keys():
-        raise ValueError(f"the record lacks the field {min(missing)} of {cls.__name__}")
+        raise ValueError(f"the record is missing the field {min(missing)} of {cls.__name__}")
     return value

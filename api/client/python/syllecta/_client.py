@@ -49,9 +49,9 @@ class Syllecta:
         if not servers:
             raise ValueError("set SYLLECTA_SERVER or pass servers; `syllecta dev` prints the value")
         if not re.fullmatch("[!-~]+", api_key):  # it becomes a line of each request
-            raise ValueError("set SYLLECTA_API_KEY or pass api_key, one word of ASCII; `syllecta dev` prints the value")
+            raise ValueError("set SYLLECTA_API_KEY or pass api_key (ASCII, without spaces); `syllecta dev` prints the value")
         if not timeout > 0:
-            raise ValueError("timeout must be more than 0 seconds")
+            raise ValueError("timeout must be greater than 0 seconds")
         if observer is not None and (not callable(observer) or inspect.iscoroutinefunction(observer)):
             raise TypeError("observer must be a function, and not an async def")
         self._observer = None if observer is None else Observer(observer)
@@ -108,7 +108,7 @@ class Syllecta:
             def call(*args: Any, **kwargs: Any) -> Any:
                 if _django.in_transaction():
                     slip = f"{name_of(function)} is called in an atomic block, so retries get its saved result even after a rollback"
-                    warn(slip + "; commit inside the function, and give a view @transaction.non_atomic_requests", stacklevel=2)
+                    warn(slip + "; commit inside the function, and decorate the view with @transaction.non_atomic_requests", stacklevel=2)
                 caller = owner(args, kwargs)
                 if not self._observer:
                     return once.call(caller, args, kwargs)
@@ -198,13 +198,13 @@ class LockContext:
 
     def _owner(self) -> Owner:
         if not self._unused:
-            raise RuntimeError("call lock() anew for each with statement")
+            raise RuntimeError("call lock() again for each with statement")
         return self._unused.pop()()
 
 
 def _lock_of(found: Lock | Record) -> Lock:
     if isinstance(found, Record):
-        raise AlreadyCompleted("the record has a result, so it cannot be locked; claim returns the result")
+        raise AlreadyCompleted("the record is already completed, so it cannot be locked; use claim to get its result")
     return found
 
 

@@ -25,11 +25,11 @@ class FailureRule:
         statuses = list(release_statuses)
         for status in statuses:
             if status != REQUEST_TIMEOUT and status not in SERVER_ERRORS:
-                raise ValueError(f"release_statuses has {status!r}; each status must be 408, or 500 to 599")
+                raise ValueError(f"release_statuses contains {status!r}; each status must be 408, or 500 to 599")
             if self.keep_server_errors and status in SERVER_ERRORS:
-                raise ValueError(f"release_statuses has {status}, but keep_server_errors saves every 5xx")
+                raise ValueError(f"release_statuses contains {status}, but keep_server_errors saves every 5xx")
         if not self._at_most_once:
-            raise ValueError("release_statuses needs at_most_once")
+            raise ValueError("release_statuses requires at_most_once")
         return statuses
 
     def counts_as_crash(self, status: int, *, raised: bool) -> bool:
@@ -47,6 +47,6 @@ class FailureRule:
         if self._warned:
             return
         self._warned = True
-        advice = "name the statuses that prove that nothing happened with release_statuses, which may be empty"
+        advice = "set release_statuses to the statuses that guarantee that nothing happened, or to an empty list"
         with contextlib.suppress(Exception):  # of a handler or a filter
-            log.warning("the status %d has freed a key in scope %s, so a retry may repeat the work; %s", status, self._scope, advice)
+            log.warning("released a protected key after status %d in scope %s, so the work may run twice; %s", status, self._scope, advice)

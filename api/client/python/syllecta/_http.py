@@ -90,7 +90,7 @@ class Connection:
     def _until(self, end: bytes) -> Waits[bytes]:
         while (at := self._buffer.find(end)) < 0:
             if len(self._buffer) > MAX_HEAD_BYTES:
-                raise ValueError(f"the head of the response is larger than {MAX_HEAD_BYTES} bytes")
+                raise ValueError(f"the response headers are larger than {MAX_HEAD_BYTES} bytes")
             if not (yield from self._fill()):
                 raise ConnectionResetError("the server closed the connection")
         return (yield from self._take(at + len(end)))[:at]
@@ -99,7 +99,7 @@ class Connection:
         _check_size(size)
         while len(self._buffer) < size:
             if not (yield from self._fill()):
-                raise ConnectionResetError("the response is cut off")
+                raise ConnectionResetError("the response is truncated")
         taken = bytes(self._buffer[:size])
         del self._buffer[:size]
         return taken

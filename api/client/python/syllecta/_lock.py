@@ -336,7 +336,7 @@ class Lock:
             yield from self._operation("POST", "/v1/record/renew", timeout, lockMs=lease_ms, **mark).reply()
 
         def later() -> None:
-            self._queue_while_it_exists("the end of a lease", lambda: renew(ATTEMPT_SECONDS, ends_at - time.monotonic()))
+            self._queue_while_it_exists("a lease change", lambda: renew(ATTEMPT_SECONDS, ends_at - time.monotonic()))
 
         try:
             if self._held and not self.lost.is_set():
@@ -348,7 +348,7 @@ class Lock:
         except SyllectaError as error:
             if not is_verdict(error):
                 later()
-            log.warning("cannot set the end of a lease in scope %s; %s: %s", self.scope, _prospect(error), error)
+            log.warning("cannot change a lease in scope %s; %s: %s", self.scope, _prospect(error), error)
 
     def _stop_renewing(self) -> None:
         """Lets the lease expire. Until another caller takes over, a result can still be saved."""
@@ -462,4 +462,4 @@ class AsCurrent:
 
 
 def _prospect(error: SyllectaError) -> str:
-    return "the lock stays until its lease expires" if is_verdict(error) else "the client goes on trying"
+    return "the lock stays until its lease expires" if is_verdict(error) else "the client keeps retrying"

@@ -78,7 +78,7 @@ class Memory:
             ("POST", "/v1/record/release"): self._release,
         }.get((method, path.partition("?")[0]))
         if not action:
-            raise Problem(404, "not_found", "the fake serves only the requests about one record")
+            raise Problem(404, "not_found", "the fake supports only single-record requests")
         _check(request)
         name = request["scope"], request["key"]
         return _json.join(action(name, self.find(*name), request)).decode()
@@ -95,7 +95,7 @@ class Memory:
     def _claim(self, name: tuple[str, str], entry: Entry | None, request: Fields) -> Fields:
         state, fingerprint = self.state(entry), request.get("fingerprint")
         if entry and entry.fingerprint and fingerprint not in (None, entry.fingerprint):
-            detail = "the record belongs to a request with another fingerprint"
+            detail = "the record belongs to a request with a different fingerprint"
             raise Problem(422, "fingerprint_mismatch", detail, state=state, fingerprint=entry.fingerprint)
         if entry and entry.result:
             return {"cached": True, "record": _record(entry)}
@@ -143,7 +143,7 @@ class Memory:
         _check_choice(request, "absent", "locked", "lapsed")
         if entry and entry.result:
             if entry.result != result:
-                raise Problem(409, "already_completed", "the record is completed with another value")
+                raise Problem(409, "already_completed", "the record is already completed with a different result")
         else:
             if "token" in request:
                 _held(entry, request)
@@ -214,7 +214,7 @@ def _held(entry: Entry | None, request: Fields) -> Entry:
     if "token" not in request:
         raise Problem(400, "missing_field", "token is missing")
     if not entry or entry.result or entry.token != request["token"]:
-        raise Problem(409, "lock_lost", "the token holds no lock on this record")
+        raise Problem(409, "lock_lost", "the token does not hold the lock on this record")
     return entry
 
 
@@ -244,15 +244,16 @@ def _check(request: Fields) -> None:
         elif name in _RANGES:
             low, high = _RANGES[name]
             _require(type(value) is int and low <= value <= high, f"{name} is not a whole number between {low} and {high}")
-    _require(not 0 < request.get("lockMs", 0) < MIN_LEASE_MS, f"lockMs is neither 0 nor at least {MIN_LEASE_MS}")
-    _require("token" not in request or re.fullmatch("[0-9a-f]{32}", request["token"]), "token is not one that a claim returns")
+    _require(not 0 < request.get("lockMs", 0) < MIN_LEASE_MS, f"lockMs must be 0 or at least {MIN_LEASE_MS}")
+    token_is_valid = "token" not in request or re.fullmatch("[0-9a-f]{32}", request["token"])
+    _require(token_is_valid, "token is invalid; use the token that the claim returned")
     for name in ("scope", "key"):
         if name not in request:
             raise Problem(400, "missing_field", f"{name} is missing")
 
 
 def _check_choice(request: Fields, *states: str) -> None:
-    _require(request.get("ifState") in (None, *states), f"ifState is none of {', '.join(states)}")
+    _require(request.get("ifState") in (None, *states), f"ifState must be one of {', '.join(states)}")
 
 
 def _check_result(headers_text: str, body: str) -> None:

@@ -50,7 +50,7 @@ class Observer:
             if not self._warned:
                 self._warned = True
                 with contextlib.suppress(Exception):  # of a handler or a filter
-                    log.exception("the observer has failed, and further failures are not logged")
+                    log.exception("the observer failed, and further failures are not logged")
 
 
 class Trace:

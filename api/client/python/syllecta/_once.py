@@ -192,9 +192,10 @@ class Once:
     def _warn_of_unknown(self, scope: str, error: BaseException) -> None:
         if scope not in self.warned_scopes and len(self.warned_scopes) < MAX_REMEMBERED_SCOPES:
             self.warned_scopes.add(scope)
-            advice = "name the errors that prove that nothing happened with safe_errors"
+            advice = "use safe_errors to list the errors that guarantee that nothing happened"
             with contextlib.suppress(Exception):  # of a handler or a filter
-                log.warning("%s has freed a key in scope %s, so a retry may repeat the work; %s", type(error).__name__, scope, advice)
+                cause = type(error).__name__
+                log.warning("released a protected key after %s in scope %s, so the work may run twice; %s", cause, scope, advice)
 
     def _saver(self, lock: Lock, value: object) -> Callable[[], Steps[Any]]:
         """Encodes while the lease is renewed. The returned function makes the steps that save, and return the result."""

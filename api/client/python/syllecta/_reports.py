@@ -73,7 +73,7 @@ class Reports:
                 self._later(report, delay)
             elif report.saves or not self._overflows:
                 self._overflows = True
-                log.warning("too many reports wait for the cluster, so the client gives up %s, and maybe more", report.what)
+                log.warning("too many reports (saves and releases) are pending; dropped %s, and more may be dropped", report.what)
             self._arrived.popleft()  # only now, so that pending never misses it
         self._note_if_empty()
 
@@ -97,7 +97,7 @@ class Reports:
         except SyllectaError as error:
             again = not is_verdict(error) and time.monotonic() < report.until
             if not again:
-                log.warning("the client gives up %s: %s", report.what, error)
+                log.warning("gave up on %s: %s", report.what, error)
         finally:
             self._running -= 1
             self._allowed = MIN_RUNNING if again else min(self._allowed + 1, MAX_RUNNING)
@@ -129,7 +129,7 @@ def wait_at_exit(**_: object) -> None:
         saves = sum(report.saves for report in pending)
         if time.monotonic() - began > (EXIT_SAVE_SECONDS if saves else EXIT_OTHER_SECONDS):
             if saves:
-                log.warning("the process exits with %d unsaved results; their work may run again", saves)
+                log.warning("exiting with %d unsaved results; their work may run again", saves)
             return
         run(pause())
 

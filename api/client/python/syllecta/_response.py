@@ -51,7 +51,7 @@ def save(lock: Lock, status: int, headers: dict[str, bytes], body: bytes | None,
     try:
         yield from save_next()
     except SyllectaError as error:
-        prospect = "a retry may run the handler again" if is_verdict(error) else "the client goes on trying"
+        prospect = "a retry may run the handler again" if is_verdict(error) else "the client keeps retrying"
         log.error("cannot save a response in scope %s; %s: %s", lock.scope, prospect, error)
 
 
@@ -99,7 +99,7 @@ def load(record: Record, accept_encoding: str) -> tuple[dict[str, str], bytes]:
             body = record.json.encode()
             headers.setdefault("content-type", "application/json")
         case form:
-            raise ValueError(f"{_FORM} is {form!r}, which this version does not know")
+            raise ValueError(f"{_FORM} is {form!r}, which this version does not support")
     codings = [coding for coding in map(_coding, headers.get("content-encoding", "").split(",")) if coding not in ("", "identity")]
     if body and not all(_accepts(accept_encoding, coding) for coding in codings):
         del headers["content-encoding"]

@@ -47,5 +47,5 @@ class Servers:
 
 def origin_of(url: SplitResult) -> Origin:
     if url.scheme not in ("http", "https") or not url.hostname or "@" in url.netloc:
-        raise ValueError("a server must be a URL like https://host:4000, without a user; check servers or SYLLECTA_SERVER")
+        raise ValueError("a server must be a URL like https://host:4000, without credentials; check servers or SYLLECTA_SERVER")
     return url.scheme, url.hostname, url.port or (443 if url.scheme == "https" else 80)

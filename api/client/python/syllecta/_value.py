@@ -78,7 +78,7 @@ def load(body: object, headers: Mapping[str, Any]) -> tuple[object, set[str]]:
         reader = _Reader(headers, {})
         return reader.read(body), reader.losses
     except Exception as error:  # the work is done, so its caller is better off with the data than with an exception
-        return body, {f"it is plain JSON, because its types do not fit this program ({type(error).__name__})"}
+        return body, {f"it is plain JSON, because its saved types do not match this program's ({type(error).__name__})"}
 
 
 def _losses_of_json(value: object) -> Iterator[str]:
@@ -131,7 +131,7 @@ class _Writer:
             self._tag(_PLAIN, cls, dict)
             written = {self._write_key(key): self.write(each) for key, each in value.items()}
             if len(written) < len(value):
-                raise ValueError("two keys of a dict have the same text")
+                raise ValueError("two dict keys convert to the same string")
             return written
         for tag, base in (_PLAIN, list), *_COLLECTIONS.items():
             if isinstance(value, base):
@@ -141,7 +141,7 @@ class _Writer:
             if isinstance(value, base):
                 self._tag(_PLAIN, cls, base)
                 return value
-        raise TypeError(f"{cls.__name__} has no JSON form; return its data, or pass an encoder")
+        raise TypeError(f"{cls.__name__} is not JSON serializable; return its data, or pass an encoder")
 
     def _tag(self, tag: str, cls: type, base: type) -> None:
         self.tags.append(tag)

@@ -45,7 +45,7 @@ class Withdrawal:
 
     def give_back_later(self, lock: Lock, *, was_first: bool = False) -> None:
         attempt = functools.partial(self._give_back, lock, was_first)
-        self.transport.report(Report(f"a give-back in scope {lock.scope}", attempt, time.monotonic() + self.lifetime), 0)
+        self.transport.report(Report(f"the release of an unused lock in scope {lock.scope}", attempt, time.monotonic() + self.lifetime), 0)
 
     def _give_back(self, lock: Lock, was_first: bool) -> Steps[None]:
         """A lock that may have had another holder must lapse, because a release would end that holder's doubt.

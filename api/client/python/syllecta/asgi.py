@@ -69,7 +69,7 @@ class IdempotencyMiddleware:
     ) -> None:
         check(scope, options)
         if not callable(principal):
-            raise TypeError("principal must be a function that names the customer of a request")
+            raise TypeError("principal must be a function that returns the ID of the request's customer")
         self._methods = {method.upper() for method in methods}
         if isinstance(methods, str) or not self._methods:
             raise ValueError('methods must list at least one method, such as ["POST", "PUT"]')
@@ -89,7 +89,7 @@ class IdempotencyMiddleware:
         if not lines and not self._required:
             return await self.app(request, receive, send)
         if len(lines) != 1 or not (key := _unquote(lines[0])):
-            return await self._problem(send, 400, f"send one header Idempotency-Key with 1 to {MAX_KEY_BYTES} printable ASCII characters")
+            return await self._problem(send, 400, f"send one Idempotency-Key header with 1 to {MAX_KEY_BYTES} printable ASCII characters")
         record_key = await self._record_key(request, key)
         if (self._scope, record_key) in request.get(_HELD, ()):
             return await self.app(request, receive, send)
@@ -121,13 +121,13 @@ class IdempotencyMiddleware:
         elif isinstance(error, InProgress):
             await self._problem(send, 409, "a request with this Idempotency-Key is still running; try again later", error, "in_progress")
         elif isinstance(error, OutcomeUnknown):
-            log.warning("the blocked key %r in scope %s has refused a retry: %s", key, self._scope, error)
-            await self._problem(send, 409, "a request with this Idempotency-Key began, and its outcome is unknown", error, "outcome_unknown")
+            log.warning("rejected a retry because the key %r in scope %s is blocked: %s", key, self._scope, error)
+            await self._problem(send, 409, "a request with this Idempotency-Key was interrupted, and its outcome is unknown", error, "outcome_unknown")
         else:
             log.warning("cannot claim a key in scope %s: %s", self._scope, error)
             if self._fails_open(error):
                 return False
-            await self._problem(send, 503, "cannot check the Idempotency-Key, so nothing was done; try again later", error)
+            await self._problem(send, 503, "cannot check the Idempotency-Key, so the request was not processed; try again later", error)
         return True
 
     def _fails_open(self, error: SyllectaError) -> bool:
@@ -171,7 +171,7 @@ class IdempotencyMiddleware:
                     claimed = found.get("fingerprint", "").partition("#")[0]
                 else:
                     raise
-        raise FingerprintMismatch("the record has another fingerprint")
+        raise FingerprintMismatch("the record has a different fingerprint")
 
     async def _replay(self, record: Record, request: Request, body: RequestBody, send: Send, trace: Trace) -> None:
         if body.opening and (whole := _response.request_of(record)):
@@ -179,7 +179,7 @@ class IdempotencyMiddleware:
             if body.cut_off:
                 return
             if body.whole != whole:
-                trace.error = FingerprintMismatch("the record belongs to a request with another body")
+                trace.error = FingerprintMismatch("the record belongs to a request with a different body")
                 return await self._problem(send, 422, _OTHER_REQUEST)
         headers, saved = _response.load(record, _response.join_headers(request["headers"]).get("accept-encoding", b"").decode("latin-1"))
         trace.replayed = True

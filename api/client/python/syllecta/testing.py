@@ -58,7 +58,7 @@ class FakeSyllecta(Syllecta):
         if point not in ("before_work", "before_save"):
             raise ValueError('point must be "before_work" or "before_save"')
         if self._cluster.crash:
-            raise RuntimeError("another crash is waiting; simulate one at a time")
+            raise RuntimeError("another crash is pending; simulate one at a time")
         crash = self._cluster.crash = Crash(point)
         try:
             yield
@@ -68,7 +68,7 @@ class FakeSyllecta(Syllecta):
         finally:
             self._cluster.crash = None
         if not crash.happened:
-            raise AssertionError(f"nothing crashed: no holder reached the point {point}")
+            raise AssertionError(f"nothing crashed: no holder reached the crash point {point}")
 
     @contextlib.contextmanager
     def patch(self) -> Iterator[Self]:
@@ -108,7 +108,7 @@ class _Unpatched:
         transport = operation.transport
         if not isinstance(transport, Transport) or all(host != _HOST for _, host, _ in transport._origins):
             return False
-        error = RuntimeError("this client has no server; give the test the fixture fake_syllecta, or use FakeSyllecta().patch()")
+        error = RuntimeError("this client has no server; use the fake_syllecta fixture, or FakeSyllecta().patch()")
         operation.reactor.soon(lambda: operation.fail(error))
         return True
 

@@ -72,7 +72,7 @@ func (f *File) Apply(ctx context.Context, admin *client.Client, o Options) ([]Re
 		if !o.DryRun && t.planned.Action != "none" {
 			_, err := withRetries(ctx, o, func() (*types.SetupResult, error) { return admin.SetUp(ctx, t.request(false)) })
 			if err != nil {
-				return results, fmt.Errorf("line %d: %s %s: %w; run the command again to do the rest",
+				return results, fmt.Errorf("line %d: %s %s: %w; run the command again to apply the remaining changes",
 					f.line(t.path), t.kind, t.label(), err)
 			}
 		}
@@ -116,7 +116,7 @@ func (f *File) check(ctx context.Context, admin *client.Client, o Options) error
 	for _, t := range f.resources {
 		err := f.plan(ctx, admin, o, t)
 		if client.CodeOf(err) == "not_found" {
-			return errors.New("apply needs version 0.6.0 or later on all nodes; nothing was changed")
+			return errors.New("apply requires version 0.6.0 or later on all nodes; nothing was changed")
 		}
 		if err != nil {
 			return err
@@ -148,7 +148,7 @@ func (f *File) plan(ctx context.Context, admin *client.Client, o Options, t *res
 			f.fault(t.path, "%s", text)
 			return err
 		}
-		if t.followsFromKnownFault(text) {
+		if t.followsFromKnownFault(refusal.Code, text) {
 			return nil
 		}
 
@@ -183,7 +183,7 @@ func (f *File) checkPlans(stored []types.Plan) {
 				if len(f.faults) < maxListed { // Limit the suggestions, because each compares the name with every plan.
 					_, hint = suggest(*fields.Plan, names)
 				}
-				f.fault(t.path+".plan", "plan %q is neither in the file nor in the cluster; %s", clip(*fields.Plan), hint)
+				f.fault(t.path+".plan", "plan %q does not exist in the file or the cluster; %s", clip(*fields.Plan), hint)
 				t.drop("plan")
 			}
 		}
@@ -200,7 +200,7 @@ func (f *File) checkLimits() {
 		group := siblings{t.parent, t.kind}
 		created[group]++
 		if created[group] == t.planned.Available+1 {
-			f.fault(t.path, "this %s is one too many: the limit leaves space for %d new ones", t.kind, t.planned.Available)
+			f.fault(t.path, "this %s exceeds the limit, which allows only %d more", t.kind, t.planned.Available)
 		}
 	}
 }

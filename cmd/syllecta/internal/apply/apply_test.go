@@ -62,7 +62,30 @@ func TestLimitsCountTheWholeFile(t *testing.T) {
 	t.Parallel()
 	c, changes := shakyCluster(t)
 	_, err := parse(t, "tenants = [{ slug = 'a' },\n{ slug = 'b' },\n{ slug = 'c' }]").Apply(t.Context(), c, Options{Wait: time.Minute})
-	if err == nil || !strings.HasPrefix(err.Error(), "line 3: this tenant is one too many") || changes.Load() != 0 {
+	if err == nil || !strings.HasPrefix(err.Error(), "line 3: this tenant exceeds the limit") || changes.Load() != 0 {
 		t.Errorf("got %v and %d changes", err, changes.Load())
+	}
+}
+
+func TestKeyConflictIsHiddenOnlyUnderAFaultySlug(t *testing.T) {
+	t.Parallel()
+	for slug, want := range map[string]bool{placeholder: true, "shop": false} {
+		key := &resource{kind: "key", parent: &resource{kind: "tenant", fields: &tenant{Slug: slug}}}
+		if got := key.followsFromKnownFault("conflict", "secret is in use"); got != want {
+			t.Errorf("under the slug %s: got %t, want %t", slug, got, want)
+		}
+	}
+}
+
+func TestRejectedValueDoesNotHideAFault(t *testing.T) {
+	t.Parallel()
+	source := &resource{kind: "source", faulty: []string{"secrets"}}
+	for text, want := range map[string]bool{
+		`dedupe must be one of id, off, not "secrets"`: false,
+		`the provider needs secrets`:                   true,
+	} {
+		if got := source.followsFromKnownFault("invalid_field", text); got != want {
+			t.Errorf("%s: got %t, want %t", text, got, want)
+		}
 	}
 }

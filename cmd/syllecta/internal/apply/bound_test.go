@@ -23,7 +23,7 @@ func TestKeysAreBounded(t *testing.T) {
 		"a dotted key":             strings.Repeat("a.", 100_000) + "a=1",
 		"a list behind many lists": "a=[" + strings.Repeat("{},", 100_000) + "]\n" + strings.Repeat("[[b]]\n", 50_000),
 	} {
-		if faults := Parse([]byte(text), Secrets{}).Faults(); len(faults) != 1 || !strings.Contains(faults[0].Text, "too many keys") {
+		if faults := Parse([]byte(text), Secrets{}).Faults(); len(faults) != 1 || !strings.Contains(faults[0].Text, "too many TOML keys") {
 			t.Errorf("%s: %d faults", name, len(faults))
 		}
 	}

@@ -77,7 +77,7 @@ func Parse(text []byte, secrets Secrets) *File {
 	top := maps.Clone(document.Values)
 	f.lines = linesOf(document.Strict)
 	if len(top) == 0 { // An empty file suggests that a pipe or a mount has gone wrong.
-		f.fault("", "the file is empty; it needs [[plans]] or [[tenants]]")
+		f.fault("", "the file is empty; it must contain [[plans]] or [[tenants]]")
 	}
 	f.readLists("", top, nil, layout)
 	for _, name := range slices.Sorted(maps.Keys(top)) {
@@ -88,7 +88,7 @@ func Parse(text []byte, secrets Secrets) *File {
 
 func checkKeys(text []byte) error {
 	if line := lineOfExcess(text); line > 0 {
-		return Faults{{line, "there are too many keys up to here; split the file"}}
+		return Faults{{line, "the file has too many TOML keys; split it before this line"}}
 	}
 	return nil
 }
@@ -99,9 +99,9 @@ func faultsOf(err error) Faults {
 		return faults
 	}
 	if syntax, ok := errors.AsType[*tomlfile.SyntaxError](err); ok {
-		return Faults{{syntax.Line, "this is not TOML: " + clip(syntax.Reason)}}
+		return Faults{{syntax.Line, "invalid TOML: " + clip(syntax.Reason)}}
 	}
-	return Faults{{1, "this is not TOML: " + err.Error()}}
+	return Faults{{1, "invalid TOML: " + err.Error()}}
 }
 
 // readLists reads the lists that are nested in a table, and deletes them from that table.
@@ -161,7 +161,7 @@ func (f *File) duplicates() (all Faults) {
 		id := identity{siblings{t.parent, t.kind}, t.name()}
 		line := f.line(t.path)
 		if first, seen := names[id]; seen && t.hasName() {
-			all = append(all, Fault{line, fmt.Sprintf("the %s %s is in line %d already", t.kind, clip(id.name), first)})
+			all = append(all, Fault{line, fmt.Sprintf("%s %s is already defined on line %d", t.kind, clip(id.name), first)})
 		} else {
 			names[id] = line
 		}
@@ -169,7 +169,7 @@ func (f *File) duplicates() (all Faults) {
 		if key, ok := t.fields.(*types.KeySetup); ok && key.Secret != placeholder {
 			line = f.line(t.path + ".secret")
 			if first, seen := keys[key.Secret]; seen {
-				all = append(all, Fault{line, fmt.Sprintf("secret is the same as in line %d; each API key needs its own", first)})
+				all = append(all, Fault{line, fmt.Sprintf("secret is the same as on line %d; each API key needs its own", first)})
 			}
 			keys[key.Secret] = line
 		}

@@ -3,6 +3,7 @@ package apply
 import (
 	"cmp"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -49,18 +50,23 @@ func (t *resource) drop(name string) bool {
 	return true
 }
 
-// followsFromKnownFault reports whether an error message only describes the consequence of a fault that is already known.
-func (t *resource) followsFromKnownFault(text string) bool {
+// followsFromKnownFault reports whether an error response only describes the consequence of a fault that is already known.
+// No code says which field is wrong, so it relies on the text, which begins with the field's name.
+func (t *resource) followsFromKnownFault(code, text string) bool {
 	switch {
 	case t.parent != nil && strings.HasPrefix(text, "tenant "):
 		return true // The tenant's own dry run has reported this fault.
 	case t.kind == "destination" && strings.HasPrefix(text, "provider "):
 		return true // The source's own dry run has reported this fault.
-	case t.kind == "key" && !t.parent.hasName() && strings.Contains(text, "another tenant"):
+	case t.kind == "key" && !t.parent.hasName() && code == "conflict":
 		return true // The key seems to belong to another tenant only because its tenant's slug is faulty.
 	}
+	text = quotedValue.ReplaceAllString(text, "")
 	return slices.ContainsFunc(t.faulty, func(field string) bool { return strings.Contains(text, field) })
 }
+
+// quotedValue matches a rejected value in the text of an error. Such a value may happen to contain the name of a field.
+var quotedValue = regexp.MustCompile(`"(\\.|[^"\\])*"`)
 
 // request returns the request that sets up the resource.
 func (t *resource) request(dryRun bool) (r types.Setup) {

@@ -38,19 +38,19 @@ func (s Secrets) read(value any) (secret string, err error) {
 	file, _ := table["file"].(string)
 	switch {
 	case len(table) != 1 || variable+file == "" || likeASecret.MatchString(variable+file):
-		return "", errors.New(`must say where the secret is, as { file = "PATH" } or { env = "NAME" }; the secret itself never goes into this file`)
+		return "", errors.New(`must be { file = "PATH" } or { env = "NAME" }; never put the secret itself in this file`)
 	case file != "":
 		secret, err = s.readFile(file)
 	case !variableName.MatchString(variable):
-		return "", errors.New("must name a variable by letters, digits and _ alone, without $")
+		return "", errors.New("has an invalid variable name; use only letters, digits and _, without $")
 	default:
 		secret = input.Trim(s.Env(variable))
 		if secret == "" {
-			err = fmt.Errorf("needs the variable %s, which is not set or is empty", clip(variable))
+			err = fmt.Errorf("refers to the environment variable %s, which is not set or is empty", clip(variable))
 		}
 	}
 	if err == nil && !utf8.ValidString(secret) {
-		err = errors.New("is not text in UTF-8")
+		err = errors.New("is not valid UTF-8")
 	}
 	return secret, err
 }

@@ -87,7 +87,7 @@ func (f *File) readTable(path string, table map[string]any, fields map[string]fi
 // unknown records a fault for an unknown field. It returns the name of the field that was probably meant, or "".
 func (f *File) unknown(path, name string, known []string) string {
 	meant, hint := suggest(name, known)
-	f.fault(join(path, name), "%q is not a field here; %s", clip(name), hint)
+	f.fault(join(path, name), "unknown field %q; %s", clip(name), hint)
 	return meant
 }
 
@@ -187,7 +187,7 @@ func number(name string, value any) (n int64, err error) {
 func timeIn(text string, unit time.Duration) (int64, error) {
 	d, err := input.Duration(text)
 	if err == nil && d%unit != 0 {
-		err = errors.New("this time has a fraction of the field's unit")
+		err = errors.New("the duration is not a multiple of the field's unit")
 	}
 	return int64(d / unit), err
 }
@@ -209,7 +209,7 @@ func instant(value any) (time.Time, error) {
 			}
 		}
 	}
-	return time.Time{}, errors.New("must be a day such as 2027-01-31, or an instant such as 2027-01-31T10:00:00Z")
+	return time.Time{}, errors.New("must be a date such as 2027-01-31, or a timestamp such as 2027-01-31T10:00:00Z")
 }
 
 const (
@@ -236,7 +236,7 @@ func suggest(word string, known []string) (meant, hint string) {
 	if len(known) > maxListed {
 		known = append(known[:maxListed:maxListed], "…")
 	}
-	return "", "there are " + strings.Join(known, ", ")
+	return "", "use one of " + strings.Join(known, ", ")
 }
 
 func clip(text string) string {

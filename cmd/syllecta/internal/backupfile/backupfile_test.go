@@ -194,16 +194,16 @@ func TestKeyFiles(t *testing.T) {
 	hybrid := must(age.GenerateHybridIdentity()).Recipient().String()
 	for want, err := range map[string]error{
 		"line 2: it is a secret key":      errorOf(ReadRecipients(write("\n" + secret))),
-		"has no recipient":                errorOf(ReadRecipients(write("# none\n"))),
+		"contains no recipient":           errorOf(ReadRecipients(write("# none\n"))),
 		"line 1: it is a recipient":       errorOf(ReadIdentities(write(public))),
 		"secret key is mistyped":          errorOf(ReadIdentities(write(secret[:len(secret)-1]))),
 		"is itself encrypted":             errorOf(ReadIdentities(write(string(pack([]byte(secret), Armor, Age))))),
-		"must be the name of a file":      errorOf(ReadIdentities(secret)),
+		"expected a file name":            errorOf(ReadIdentities(secret)),
 		"recipient 1: it is a secret key": errorOf(ParseRecipients([]string{secret})),
 		"recipient 2: it is mistyped":     errorOf(ParseRecipients([]string{public, public[:30]})),
 		"it is not an age recipient":      errorOf(ParseRecipients([]string{""})),
-		"give each one by itself":         errorOf(ParseRecipients([]string{public + "\n" + public})),
-		"does not mix post-quantum":       errorOf(ParseRecipients([]string{public, hybrid})),
+		"each recipient separately":       errorOf(ParseRecipients([]string{public + "\n" + public})),
+		"cannot combine post-quantum":     errorOf(ParseRecipients([]string{public, hybrid})),
 	} {
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[16:40]) {
 			t.Errorf("want %q, got %v", want, err)

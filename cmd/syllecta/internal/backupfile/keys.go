@@ -63,7 +63,7 @@ func CheckRecipients(recipients []age.Recipient) error {
 		}
 	}
 	if hybrid > 0 && hybrid < len(recipients) {
-		return errors.New("age does not mix post-quantum recipients (age1pq1…) with others: use one kind")
+		return errors.New("age cannot combine post-quantum recipients (age1pq1…) with other recipients; use only one kind")
 	}
 	return nil
 }
@@ -83,14 +83,14 @@ func (unencrypted) Close() error { return nil }
 
 func readKeys[Key any](path, kind string, parse func(string) (Key, error)) (keys []Key, err error) {
 	if IsIdentity(path) {
-		return nil, errors.New("the value is a secret key, and must be the name of a file")
+		return nil, errors.New("expected a file name, but the value is a secret key")
 	}
 	text, err := input.ReadFile(path, maxKeyFileBytes)
 	if err != nil {
 		return nil, err
 	}
 	if IsEncrypted(text) {
-		return nil, fmt.Errorf("%s is itself encrypted with age; in place of its name, write: <(age -d FILE)", path)
+		return nil, fmt.Errorf("%s is itself encrypted with age; instead of the file name, pass: <(age -d FILE)", path)
 	}
 	for i, line := range strings.Split(string(text), "\n") {
 		line, _, _ = strings.Cut(line, "#")
@@ -105,7 +105,7 @@ func readKeys[Key any](path, kind string, parse func(string) (Key, error)) (keys
 		keys = append(keys, key)
 	}
 	if len(keys) == 0 {
-		return nil, fmt.Errorf("%s has no %s", path, kind)
+		return nil, fmt.Errorf("%s contains no %s", path, kind)
 	}
 	return keys, nil
 }
@@ -114,24 +114,24 @@ func parseRecipient(text string) (age.Recipient, error) {
 	// Bech32 is case-insensitive, but age accepts recipients only in lower case.
 	switch lower := strings.ToLower(text); {
 	case IsIdentity(text):
-		return nil, errors.New("it is a secret key; this command prints its recipient: age-keygen -y FILE")
+		return nil, errors.New("it is a secret key, not a recipient; print its recipient with: age-keygen -y FILE")
 	case !strings.HasPrefix(lower, "age1"):
 		return nil, errors.New("it is not an age recipient, which begins with age1; SSH keys are not supported")
 	case strings.ContainsAny(text, " \t\n,;"):
-		return nil, errors.New("it has more than a recipient; give each one by itself")
+		return nil, errors.New("it contains more than a single recipient; specify each recipient separately")
 	default:
 		//lint:ignore SA1019 Released settings contain X25519 recipients, which the replacement rejects.
 		if parsed, err := age.ParseRecipients(strings.NewReader(lower)); err == nil {
 			return parsed[0], nil
 		}
 	}
-	return nil, errors.New("it is mistyped or incomplete, or the recipient of a plugin, which is not supported")
+	return nil, errors.New("it is mistyped or incomplete, or it is a plugin recipient, which is not supported")
 }
 
 func parseIdentity(text string) (age.Identity, error) {
 	switch upper := strings.ToUpper(text); {
 	case strings.HasPrefix(upper, "AGE1"):
-		return nil, errors.New("it is a recipient, which only encrypts; name the file that age-keygen wrote")
+		return nil, errors.New("it is a recipient, which can only encrypt; specify the identity file that age-keygen created")
 	case !strings.HasPrefix(upper, identityPrefix):
 		return nil, errors.New("it is not an age identity, which begins with " + identityPrefix + "; SSH keys and plugins are not supported")
 	default:

@@ -135,8 +135,8 @@ func (u *unpacked) refuse(form string, head []byte) error {
 	}
 	for _, other := range otherForms {
 		if hasAt(head, other.offset, other.magic) {
-			return fmt.Errorf("it is packed with %s, and only gzip, zstd and age are read; "+
-				"unpack it into standard input: %s FILE | syllecta snapshot verify -",
+			return fmt.Errorf("it is packed with %s, but only gzip, zstd and age are supported; unpack it to standard input: "+
+				"%s FILE | syllecta snapshot verify -",
 				other.name, other.command)
 		}
 	}

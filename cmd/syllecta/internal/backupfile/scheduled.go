@@ -18,7 +18,7 @@ import (
 
 // ErrSeveralClusters is the error for a prefix in a bucket that holds backups of several clusters. The newest backup is not
 // chosen automatically in that case, because it may be the backup of a new and empty cluster.
-var ErrSeveralClusters = errors.New("it has backups of several clusters")
+var ErrSeveralClusters = errors.New("it contains backups of several clusters")
 
 // List returns the scheduled backups in a directory, or below a prefix in a bucket, oldest first. Each name can be passed to Open.
 func List(ctx context.Context, location string, o bucket.Options) ([]cluster.StoredBackup, error) {
@@ -88,7 +88,7 @@ func resolve(ctx context.Context, name string, o bucket.Options) (string, error)
 		return all[len(all)-1].Name, nil
 	}
 	choices := strings.Join(slices.Sorted(maps.Values(newest)), "")
-	return "", fmt.Errorf("%w, so name one backup. The newest of each cluster is:%s", ErrSeveralClusters, choices)
+	return "", fmt.Errorf("%w, so specify one backup. The newest of each cluster is:%s", ErrSeveralClusters, choices)
 }
 
 func openObject(ctx context.Context, url string, o bucket.Options) (io.ReadCloser, int64, error) {

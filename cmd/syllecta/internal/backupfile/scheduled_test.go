@@ -42,7 +42,7 @@ func TestOpenInABucket(t *testing.T) {
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
 	for path, want := range map[string]string{
 		"/one": "one/" + name(2, "a") + " has new", "/one/": "has new", "": "has top", "/two/" + name(1, "a"): "has lost",
-		"/two":    "several clusters, so name one backup. The newest of each cluster is:\n  s3://backups/two/" + name(1, "a"),
+		"/two":    "several clusters, so specify one backup. The newest of each cluster is:\n  s3://backups/two/" + name(1, "a"),
 		"/none":   "it does not exist",
 		"/denied": "AccessDenied",
 	} {

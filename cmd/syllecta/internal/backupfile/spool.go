@@ -44,7 +44,7 @@ func newSpool(source io.ReadCloser, dir string) (_ *spool, err error) {
 }
 
 func (s *spool) failed(err error) error {
-	return fmt.Errorf("a stream is kept in %s until it is verified, which failed; name another directory with TMPDIR: %w", s.dir, err)
+	return fmt.Errorf("cannot buffer the stream in %s for verification; set TMPDIR to another directory: %w", s.dir, err)
 }
 
 func (s *spool) Read(p []byte) (int, error) {
@@ -55,7 +55,7 @@ func (s *spool) Read(p []byte) (int, error) {
 	n, err := s.source.Read(p)
 	s.kept += uint64(n)
 	if s.besideData && s.leavesTooLittleSpace() {
-		return 0, s.failed(errors.New("the node needs twice the backup's size free beside it"))
+		return 0, s.failed(errors.New("the node on this disk needs free space of twice the backup's size"))
 	}
 	if _, err := s.writer.Write(p[:n]); err != nil {
 		return 0, s.failed(err)

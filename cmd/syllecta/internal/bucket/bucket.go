@@ -55,18 +55,19 @@ func IsURL(name string) bool {
 // because a mistaken URL may contain a password.
 func Parse(text string) (Location, error) {
 	if !IsURL(text) {
-		return Location{}, errors.New("the URL of a bucket has the form s3://bucket/prefix")
+		return Location{}, errors.New("the bucket URL must have the form s3://bucket/prefix")
 	}
 	name, path, _ := strings.Cut(text[len(scheme):], "/")
 	if strings.ContainsAny(name, ":@") {
-		return Location{}, errors.New("s3:// is followed by the name of a bucket; the endpoint and the credentials are given separately")
+		return Location{}, errors.New("s3:// must be followed by a bucket name; specify the endpoint and the credentials separately")
 	}
 	if err := s3utils.CheckValidBucketName(name); err != nil {
-		return Location{}, fmt.Errorf("s3:// is not followed by the name of a bucket: %w", err)
+		return Location{}, fmt.Errorf("s3:// must be followed by a valid bucket name: %w", err)
 	}
 	path = strings.TrimSuffix(path, "/")
 	if path != "" && (path == "." || !fs.ValidPath(path) || strings.Contains(path, "?")) {
-		return Location{}, errors.New(`the path in a bucket must be UTF-8 without "?", and have no part that is empty, "." or ".."`)
+		return Location{}, errors.New(`the path in the bucket must be valid UTF-8, ` +
+			`and must not contain "?" or a segment that is empty, "." or ".."`)
 	}
 	return Location{name, path}, nil
 }
@@ -80,7 +81,7 @@ func (l Location) key(name string) string { return strings.TrimPrefix(l.Path+"/"
 func ParseEndpoint(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil || !isEndpoint(u) {
-		return nil, errors.New("the endpoint of a store has the form https://host:port or http://host:port, without a user or a path")
+		return nil, errors.New("the S3 endpoint must have the form https://host:port or http://host:port, without a user or a path")
 	}
 	return u, nil
 }
@@ -140,7 +141,7 @@ func New(at Location, o Options) (*Bucket, error) {
 func (b *Bucket) useRegion(region string) error {
 	client, err := minio.NewCore(b.endpoint.Host, &minio.Options{Creds: b.creds, Secure: b.endpoint.Scheme == "https", Region: region})
 	if err != nil {
-		return fmt.Errorf("the endpoint of the store: %w", err)
+		return fmt.Errorf("invalid S3 endpoint: %w", err)
 	}
 	b.client.Store(client)
 	return nil
@@ -166,7 +167,7 @@ func (b *Bucket) List(ctx context.Context) (map[string]int64, error) {
 				sizes[name] = o.Size
 			}
 			if len(sizes) > maxObjects {
-				return fmt.Errorf("it has more than %d objects; give backups a prefix of their own", maxObjects)
+				return fmt.Errorf("it contains more than %d objects; use a separate prefix for backups", maxObjects)
 			}
 		}
 		return ctx.Err() // the iterator stops without an error when its context ends

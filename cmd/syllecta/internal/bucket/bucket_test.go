@@ -255,7 +255,7 @@ func TestHangingStore(t *testing.T) {
 	_, listErr := b.List(t.Context())
 	_, _, openErr := b.Open(t.Context(), "x")
 	for i, err := range []error{readErr, listErr, openErr, b.Delete(t.Context(), "x"), b.Put(t.Context(), "x", writing("1", nil))} {
-		if err == nil || !strings.Contains(err.Error(), "did not answer") {
+		if err == nil || !strings.Contains(err.Error(), "did not respond") {
 			t.Errorf("call %d: %v", i, err)
 		}
 	}

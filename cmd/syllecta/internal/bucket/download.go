@@ -11,7 +11,7 @@ import (
 	"github.com/minio/minio-go/v7"
 )
 
-var errReplaced = errors.New("the object was replaced while it was read")
+var errReplaced = errors.New("the object was replaced during the download")
 
 // Open returns the content of an object, and its size. If the object or the bucket is missing, Open fails with
 // fs.ErrNotExist. The reader can seek only to its start, and then downloads the object again.
@@ -95,7 +95,7 @@ func (d *download) Read(p []byte) (n int, err error) {
 	})
 	// Replace this error, because callers would take it for a truncated backup.
 	if errors.Is(err, io.ErrUnexpectedEOF) {
-		err = errors.New("the connection to the store ended before the object did")
+		err = errors.New("the connection to the S3 endpoint closed before the download was complete")
 	}
 	return n, err
 }

@@ -51,7 +51,7 @@ func TestBucketInAnotherRegion(t *testing.T) {
 			t.Fatalf("listed %v, %v", sizes, err)
 		}
 		_, err := s.open(t, Options{Region: "us-west-1"}).List(ctx)
-		wantError(t, err, "--s3-region eu-west-3", "in region us-west-1", "AWS_ACCESS_KEY_ID")
+		wantError(t, err, "--s3-region eu-west-3", "to region us-west-1", "AWS_ACCESS_KEY_ID")
 	}
 }
 

@@ -51,7 +51,7 @@ func (k *keys) Retrieve() (credentials.Value, error) { return k.RetrieveWithCred
 func (k *keys) RetrieveWithCredContext(*credentials.CredContext) (credentials.Value, error) {
 	select {
 	case <-time.After(keysTimeout):
-		return credentials.Value{}, fmt.Errorf("no credentials arrived within %s", keysTimeout)
+		return credentials.Value{}, fmt.Errorf("timed out after %s waiting for credentials", keysTimeout)
 	case found := <-k.finding.DoChan("", func() (any, error) { return k.find() }):
 		if found.Err != nil {
 			return credentials.Value{}, found.Err
@@ -83,9 +83,8 @@ func (k *keys) find() (credentials.Value, error) {
 		k.source.Store(profileSource())
 		return v, err
 	case !k.instanceRole:
-		return v, fmt.Errorf("there are no credentials for %s: "+
-			"set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_SHARED_CREDENTIALS_FILE, "+
-			"or allow the role of the machine with --s3-instance-role", profileSource())
+		return v, fmt.Errorf("no credentials found for %s; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, "+
+			"or AWS_SHARED_CREDENTIALS_FILE, or use the machine's IAM role with --s3-instance-role", profileSource())
 	}
 
 	k.source.Store("the machine's role")

@@ -24,7 +24,7 @@ func (b *Bucket) request(ctx context.Context, timeout time.Duration, send func(c
 }
 
 func timeoutError(timeout time.Duration) error {
-	return fmt.Errorf("the store did not answer within %s", timeout)
+	return fmt.Errorf("the S3 endpoint did not respond within %s", timeout)
 }
 
 // call runs the function `send`. If no region is configured and the store responds that the bucket is in another region,
@@ -111,7 +111,7 @@ func (r refusal) Error() string {
 	}
 	// A node truncates a long error text when it shows the text in a warning. The store's message comes last, so that the
 	// region and the source of the keys are not cut off.
-	return fmt.Sprintf("asked in region %s with the keys of %s: %s (%s)", r.asked, r.keys, message, r.Code)
+	return fmt.Sprintf("request to region %s with credentials from %s: %s (%s)", r.asked, r.keys, message, r.Code)
 }
 
 func (r refusal) Is(target error) bool {

@@ -110,7 +110,7 @@ func (u *upload) checksums() (md5Base64, sha256Hex string) {
 func (u *upload) sendPart() error {
 	if len(u.sent) == maxParts {
 		u.overflows.Add(1)
-		return fmt.Errorf("the object needs more than %d parts of %d MiB; the next upload takes larger parts", maxParts, u.size>>20)
+		return fmt.Errorf("the object needs more than %d parts of %d MiB; the next upload will use larger parts", maxParts, u.size>>20)
 	}
 
 	if u.id == "" {
@@ -172,7 +172,7 @@ func (u *upload) abort() error {
 		return u.client.Load().AbortMultipartUpload(ctx, u.at.Bucket, u.key, u.id)
 	})
 	if err != nil {
-		return fmt.Errorf("its parts stay until a lifecycle rule removes them: %w", err)
+		return fmt.Errorf("the uploaded parts remain until a lifecycle rule removes them: %w", err)
 	}
 	return nil
 }

@@ -20,19 +20,19 @@ type Question struct {
 }
 
 // goOn ends the prompt of Confirm.
-const goOn = " Go on? [y/N] "
+const goOn = " Continue? [y/N] "
 
 // Confirm asks whether to go on, and returns an error unless the user agrees.
 func (t *Terminal) Confirm(ctx context.Context, q Question) error {
 	if !IsTerminal(t.In) {
-		return UsageErrorf("%s, and nobody is here to confirm it; add --yes", q.Stakes)
+		return UsageErrorf("%s; there is no terminal for the confirmation prompt, so add --yes to confirm", q.Stakes)
 	}
 	typed, err := t.Ask(ctx, t.In, q.Prompt+goOn)
 	if err != nil {
 		return fmt.Errorf("%s: %w", q.Unchanged, err)
 	}
 	if answer := strings.ToLower(typed); answer != "y" && answer != "yes" {
-		return fmt.Errorf("%s: %q was typed", q.Unchanged, typed)
+		return fmt.Errorf("%s: you typed %q", q.Unchanged, typed)
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func (t *Terminal) ConfirmByName(ctx context.Context, name string, q Question) e
 // `stakes`.
 func NeedTerminal(keyboard io.Reader, stakes string) error {
 	if !IsTerminal(keyboard) {
-		return UsageErrorf("%s: without a terminal to confirm it, add --yes", stakes)
+		return UsageErrorf("%s; there is no terminal for the confirmation prompt, so add --yes to confirm", stakes)
 	}
 	return nil
 }

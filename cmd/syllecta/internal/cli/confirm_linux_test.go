@@ -25,7 +25,7 @@ func TestReadLineEndsWithItsContext(t *testing.T) {
 func TestOnlyYesConfirms(t *testing.T) {
 	t.Parallel()
 	for typed, want := range map[string]string{
-		"y\n": "", " YES \n": "", "\n": `nothing is erased: "" was typed`, "yep\n": `nothing is erased: "yep" was typed`, "\x04": "nothing is erased: EOF",
+		"y\n": "", " YES \n": "", "\n": `nothing was erased: you typed ""`, "yep\n": `nothing was erased: you typed "yep"`, "\x04": "nothing was erased: EOF",
 	} {
 		keyboard, tty := clitest.OpenTerminal(t)
 		if _, err := keyboard.WriteString(typed); err != nil {
@@ -33,10 +33,10 @@ func TestOnlyYesConfirms(t *testing.T) {
 		}
 		var shown strings.Builder
 		term, got := &cli.Terminal{In: tty, Err: &shown}, ""
-		if err := term.Confirm(t.Context(), cli.Question{Prompt: "It is erased.", Unchanged: "nothing is erased"}); err != nil {
+		if err := term.Confirm(t.Context(), cli.Question{Prompt: "It is erased.", Unchanged: "nothing was erased"}); err != nil {
 			got = err.Error()
 		}
-		if got != want || shown.String() != "It is erased. Go on? [y/N] " {
+		if got != want || shown.String() != "It is erased. Continue? [y/N] " {
 			t.Errorf("%q: got %q after the prompt %q, want %q", typed, got, &shown, want)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 const DefaultServer = "http://127.0.0.1:4000"
 
 // ErrNoAdminToken means that neither a flag nor the environment has an admin token.
-var ErrNoAdminToken = errors.New("no admin token: name its file with --admin-token-file or SYLLECTA_ADMIN_TOKEN_FILE")
+var ErrNoAdminToken = errors.New("no admin token: specify --admin-token-file, or set SYLLECTA_ADMIN_TOKEN_FILE")
 
 // AdminFlags are the flags that are shared by all verbs (subcommands) that call the admin API.
 type AdminFlags struct {
@@ -157,7 +157,7 @@ func (f *AdminFlags) Token() (string, error) {
 	if operator := f.Term.Variable("SYLLECTA_OPERATOR_TOKEN_FILE"); file == "" && operator != "" {
 		if !f.takesOperator {
 			return "", Fail(ExitNotAuthorised,
-				fmt.Errorf("%w; the operator token only serves doctor and cluster status", ErrNoAdminToken))
+				fmt.Errorf("%w; the operator token works only with doctor and cluster status", ErrNoAdminToken))
 		}
 		return f.operatorToken(operator, "SYLLECTA_OPERATOR_TOKEN_FILE")
 	}
@@ -198,7 +198,8 @@ func (t *Terminal) withTokenOrigin(err error) error {
 	return errors.New("the cluster does not know the admin token in " + t.tokenFrom)
 }
 
-// isUnknownAdminToken checks the message as well as the code, because a wrong API key has the same code.
+// isUnknownAdminToken checks the message as well as the code. A wrong API key has the same code, and so does a request from which a
+// proxy has removed the token.
 func isUnknownAdminToken(err error) bool {
 	return client.CodeOf(err) == "invalid_api_key" && strings.Contains(err.Error(), "does not know this admin token")
 }

@@ -23,9 +23,9 @@ func (f *AdminFlags) local() (LocalNode, error) {
 func (f *AdminFlags) localTokenFile(missing error) (string, error) {
 	switch node, err := f.local(); {
 	case errors.Is(err, fs.ErrPermission):
-		missing = fmt.Errorf("%w; with sudo, the command takes the token of this machine's node", missing)
+		missing = fmt.Errorf("%w; run the command with sudo to use the token of this machine's node", missing)
 	case err != nil:
-		missing = fmt.Errorf("%w; the settings of this machine's node cannot be used: %w", missing, err)
+		missing = fmt.Errorf("%w; cannot load the settings of this machine's node: %w", missing, err)
 	case node.AdminTokenFile != "":
 		return node.AdminTokenFile, nil
 	}

@@ -17,8 +17,8 @@ type TenantFlags struct {
 	flags      *pflag.FlagSet
 }
 
-var errNoCredentials = errors.New("no admin token and no API key: name a file with --admin-token-file, " +
-	"SYLLECTA_ADMIN_TOKEN_FILE or --api-key-file, or give a key in SYLLECTA_API_KEY")
+var errNoCredentials = errors.New("no admin token and no API key: specify --admin-token-file or --api-key-file, " +
+	"or set SYLLECTA_ADMIN_TOKEN_FILE or SYLLECTA_API_KEY")
 
 // OneTenantUsage describes --tenant for verbs that are about one tenant.
 const OneTenantUsage = "`slug` of the tenant; required with the admin token, unless SYLLECTA_API_KEY is set (on a terminal, " +
@@ -46,11 +46,11 @@ func (f *TenantFlags) AddTo(cmd *cobra.Command, tenantUsage string) {
 func (f *TenantFlags) checkCredentials() error {
 	switch {
 	case f.tenant == "" && f.flags.Changed("tenant"):
-		return UsageErrorf("--tenant: it must not be empty")
+		return UsageErrorf("--tenant must not be empty")
 	case f.apiKeyFile != "" && f.tokenFile != "":
 		return UsageErrorf("--api-key-file and --admin-token-file cannot be used together")
 	case f.apiKeyFile != "" && f.tenant != "":
-		return UsageErrorf("--tenant needs the admin token; with --api-key-file it is the tenant of the key")
+		return UsageErrorf("--tenant cannot be combined with --api-key-file, because an API key always acts on its own tenant")
 	}
 	return nil
 }
@@ -91,6 +91,7 @@ func (f *TenantFlags) keyOr(asAdmin func() (*client.Client, error)) (*client.Cli
 	case err != nil:
 		return nil, err
 	case key != "":
+		f.Term.UsesAPIKey = true
 		return f.connect(client.WithAPIKey(key))
 	default:
 		return asAdmin()
@@ -133,7 +134,7 @@ func (f *TenantFlags) hasAdminVariable() bool {
 
 func (f *TenantFlags) adminForTenant() (*client.Client, error) {
 	if f.tenant == "" {
-		return nil, UsageErrorf("--tenant is required with the admin token: the slug of the tenant")
+		return nil, UsageErrorf("--tenant is required with the admin token; specify the tenant's slug")
 	}
 	c, err := f.AdminClient()
 	if err != nil {

@@ -33,7 +33,7 @@ func DeletedText(x *types.Deletion) string {
 
 func progressText(x *types.Deletion) string {
 	if x.Waiting != "" {
-		return "the deletion waits: " + x.Waiting
+		return "the deletion is waiting: " + x.Waiting
 	}
 	return "deleted so far: " + DeletedText(x)
 }
@@ -61,7 +61,7 @@ func (t *Terminal) AwaitDeletion(ctx context.Context, c *client.Client, x *types
 	lastResponse := time.Now()
 	for x.Status != "done" {
 		if !ctxtime.Sleep(ctx, deletionPoll) {
-			return nil, fmt.Errorf("the cluster goes on with the deletion %s: %w; %s", x.ID, ctx.Err(), advice)
+			return nil, fmt.Errorf("deletion %s continues on the cluster: %w; %s", x.ID, ctx.Err(), advice)
 		}
 		next, err := c.Deletion(ctx, x.ID)
 		if err == nil {
@@ -72,7 +72,7 @@ func (t *Terminal) AwaitDeletion(ctx context.Context, c *client.Client, x *types
 		}
 		temporary := errors.Is(err, client.ErrUnavailable) || errors.Is(err, client.ErrRateLimited)
 		if !temporary || time.Since(lastResponse) > deletionPatience {
-			return nil, fmt.Errorf("the deletion %s has begun, and its progress is unknown: %w; %s", x.ID, err, advice)
+			return nil, fmt.Errorf("deletion %s has started, but its progress cannot be read: %w; %s", x.ID, err, advice)
 		}
 	}
 	return x, nil

@@ -108,7 +108,7 @@ func ErrorLine(err error) string {
 
 	line := "syllecta: " + Printable(OneLine(err.Error()))
 	if _, unknownCA := errors.AsType[x509.UnknownAuthorityError](err); unknownCA {
-		line += "; name the CA that signed it with --ca-file"
+		line += "; specify the CA that signed it with --ca-file"
 	}
 	if errors.Is(err, http.ErrSchemeMismatch) {
 		line += "; " + ConnectionStep(err)

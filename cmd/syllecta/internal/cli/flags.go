@@ -14,7 +14,7 @@ func InRange[T int | int64](flag string, value, low, high T) error {
 	if low <= value && value <= high {
 		return nil
 	}
-	return UsageErrorf("--%s: %d is not allowed; it must be a whole number from %d to %d", flag, value, low, high)
+	return UsageErrorf("--%s: invalid value %d; it must be a whole number from %d to %d", flag, value, low, high)
 }
 
 // IfGiven returns the value of a flag, or nil if the flag is not on the command line.
@@ -34,9 +34,9 @@ func ReadPeriodEnd(cmd *cobra.Command, flag string, text *string, now time.Time)
 	at, err := input.Time(*text, time.UTC, now)
 	if err != nil {
 		if flag == "to" && cmd.Flags().Lookup("to-destination") != nil {
-			err = fmt.Errorf("%w; a destination is named by --to-destination", err)
+			err = fmt.Errorf("%w; to specify a destination, use --to-destination", err)
 		}
-		return UsageErrorf("--%s: %q is not allowed: %w", flag, Shorten(*text), err)
+		return UsageErrorf("--%s: invalid value %q: %w", flag, Shorten(*text), err)
 	}
 	layout := time.RFC3339Nano
 	if _, err := input.Day(*text, time.UTC, now); err == nil {
@@ -53,7 +53,7 @@ const MinEpochUsage = "minimum `epoch` for new fences (fencing tokens); set it h
 // CheckMinEpoch returns a usage error if the value of --min-epoch exceeds the parameter `highest`.
 func CheckMinEpoch(epoch, highest uint64) error {
 	if epoch > highest {
-		return UsageErrorf("--min-epoch %d: want at most %d; the epoch of a fence is the fence divided by 2^40", epoch, highest)
+		return UsageErrorf("--min-epoch: %d is too large; the maximum is %d (a fence's epoch is the fence divided by 2^40)", epoch, highest)
 	}
 	return nil
 }

@@ -21,16 +21,16 @@ const (
 var nextSteps = map[string]string{
 	"unknown_tenant":   "list the tenants with: syllecta tenant list",
 	"unknown_node":     "list the members with: syllecta cluster status",
-	"unreachable":      "check that it runs and that the address is right, then try again",
-	"other_cluster":    "to let it join this one, stop it and empty its data directory",
+	"unreachable":      "check that the node is running and that the address is correct, then try again",
+	"other_cluster":    "to add the node to this cluster, stop it and empty its data directory",
 	"different_disk":   "mount the disk that it last used, or remove the member and join with a new id",
 	"no_vote":          "make it a voter first: syllecta cluster promote NODE",
-	"not_caught_up":    "follow it with: syllecta cluster status --watch",
-	"change_pending":   "look at it with: syllecta cluster status, and try again in a moment",
+	"not_caught_up":    "watch its progress with: syllecta cluster status --watch",
+	"change_pending":   "try again in a moment, or check the pending change with: syllecta cluster status",
 	"too_many_members": "remove one first: syllecta cluster remove NODE",
-	"quorum_at_risk":   "start the others first; to see what --force would mean: syllecta cluster remove NODE --dry-run",
-	"no_leader":        "see why with: syllecta cluster status",
-	"upgrade_pending":  "see the nodes' versions with: syllecta cluster status",
+	"quorum_at_risk":   "start the other voters first, or preview the effect of --force with: syllecta cluster remove NODE --dry-run",
+	"no_leader":        "find the cause with: syllecta cluster status",
+	"upgrade_pending":  "check the nodes' versions with: syllecta cluster status",
 }
 
 // HintAtList tells WithHint which list command to recommend for this group of commands. The parameter `things` names the
@@ -81,13 +81,13 @@ func ConnectionStep(err error) string {
 	)
 	switch {
 	case errors.As(err, &name):
-		return "check the name: getent hosts " + name.Name
+		return "check that the host name resolves: getent hosts " + name.Name
 	case errors.As(err, &certificate):
-		return "name the CA with --ca-file, and check the names and the end of the node's certificate"
+		return "specify the CA with --ca-file, and check the host names and expiry date of the node's certificate"
 	case errors.Is(err, http.ErrSchemeMismatch):
-		return "the port speaks no TLS: name it with http://"
+		return "the port does not use TLS, so use an http:// URL"
 	case errors.As(err, &network):
-		return "check that the node runs and listens there, and that no firewall is in the way"
+		return "check that the node is running and listening on that address, and that no firewall blocks it"
 	default:
 		return "check the address (--server, SYLLECTA_SERVER), the firewall, and the node's log"
 	}

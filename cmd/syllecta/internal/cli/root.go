@@ -146,7 +146,7 @@ func SuggestFlag(cmd *cobra.Command, err error) error {
 
 // argumentNames says how error messages describe certain arguments. By default, an argument such as FILE is called "a file".
 var argumentNames = map[string]string{
-	"EVENT": "the id of an event", "KEYID": "the id of an API key", "SECRETID": "the id of a secret", "DIR": "a directory",
+	"EVENT": "an event ID", "KEYID": "an API key ID", "SECRETID": "a secret ID", "LINKID": "a link ID", "DIR": "a directory",
 }
 
 // withArgumentNames wraps a check of the number of arguments, so that its error names the first missing argument.

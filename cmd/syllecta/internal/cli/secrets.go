@@ -47,11 +47,11 @@ func ReadReloadedSecret(what, path string) (string, error) {
 func CheckSecret(what, path string, content []byte) (string, error) {
 	secret := input.Trim(string(content))
 	if len(secret) < minAdminTokenBytes || len(secret) > maxAdminTokenBytes {
-		return "", UsageErrorf("%s file %s: it has %d bytes; it must have %d to %d",
+		return "", UsageErrorf("%s file %s contains %d bytes; it must contain %d to %d",
 			what, path, len(secret), minAdminTokenBytes, maxAdminTokenBytes)
 	}
 	if lines := 1 + strings.Count(secret, "\n"); lines > 1 {
-		return "", UsageErrorf("%s file %s: it has %d lines; it must have only the %s", what, path, lines, what)
+		return "", UsageErrorf("%s file %s contains %d lines; it must contain only the %s", what, path, lines, what)
 	}
 	if strings.ContainsFunc(secret, func(r rune) bool { return r <= ' ' || r == ',' || r > '~' }) {
 		return "", UsageErrorf("%s file %s: only visible ASCII characters without commas are allowed", what, path)

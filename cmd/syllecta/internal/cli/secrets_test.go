@@ -21,10 +21,10 @@ func TestReadAdminToken(t *testing.T) {
 		"read only":       {"0123456789abcdef", 0o400, ""},
 		"group can write": {"0123456789abcdef", 0o660, "can be read by others (mode 0660); run: chmod 600 "},
 		"others can read": {"0123456789abcdef", 0o604, "run: chmod 600 "},
-		"short":           {"0123456789abcde\n", 0o600, "has 15 bytes; it must have 16 to 4096"},
-		"empty":           {"", 0o600, "has 0 bytes"},
-		"long":            {strings.Repeat("x", cli.MaxAdminTokenBytes+1), 0o600, "it must have 16 to 4096"},
-		"two lines":       {"0123456789abcdef\n0123456789abcdef", 0o600, "it has 2 lines"},
+		"short":           {"0123456789abcde\n", 0o600, "contains 15 bytes; it must contain 16 to 4096"},
+		"empty":           {"", 0o600, "contains 0 bytes"},
+		"long":            {strings.Repeat("x", cli.MaxAdminTokenBytes+1), 0o600, "it must contain 16 to 4096"},
+		"two lines":       {"0123456789abcdef\n0123456789abcdef", 0o600, "contains 2 lines"},
 	} {
 		token, err := cli.ReadAdminToken(clitest.WriteFile(t, c.content, c.mode))
 		switch {

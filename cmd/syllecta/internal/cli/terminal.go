@@ -30,6 +30,9 @@ type Terminal struct {
 	Keyboard  string // the device from which to read a confirmation while In is redirected, or ""
 	tokenFrom string // where the admin or operator token was read from, or ""
 	ignored   ignoredNames
+
+	// UsesAPIKey is set by a command that sends an API key, so that a rejection is not blamed on the admin token.
+	UsesAPIKey bool
 }
 
 // PrintJSON writes v as one line.
@@ -80,6 +83,12 @@ func (t *Terminal) Note(text string) {
 	if text != "" {
 		fmt.Fprintln(t.Err, "note:", Printable(text))
 	}
+}
+
+// Announce says what a command has done, and what the user should do next. Call it before printing the result. It writes to
+// standard error, so that scripts still find a table's header on the first line of standard output.
+func (t *Terminal) Announce(format string, args ...any) {
+	fmt.Fprintln(t.Err, Printable(fmt.Sprintf(format, args...)))
 }
 
 // NewLogger returns the process's logger. level and format take the values of the settings log-level and log-format.

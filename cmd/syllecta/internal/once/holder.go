@@ -22,7 +22,7 @@ var (
 	// errLostBeforeStart makes Call.Run claim the key again.
 	errLostBeforeStart = errors.New("the lock was lost before the command could start")
 	// errUnsaved means that a command has run, but that the cluster has not confirmed the save of its result.
-	errUnsaved = errors.New("its result may not be saved")
+	errUnsaved = errors.New("its result may not have been saved")
 )
 
 // holder is a call of `syllecta once` that has got the lock. It runs the user's command through the supervisor, a second
@@ -235,7 +235,7 @@ func (h *holder) reconcile(ctx context.Context) (finished bool, code int, err er
 	switch {
 	case saving:
 		if err := h.save(ctx, &r.Output, exitOK); err != nil {
-			return true, 0, fmt.Errorf("--reconcile has found the work done, but %w: %w", errUnsaved, err)
+			return true, 0, fmt.Errorf("--reconcile reported that the work was done, but %w: %w", errUnsaved, err)
 		}
 		parts := slices.DeleteFunc(r.Output.Parts, func(p outputPart) bool { return p.Stderr })
 		code, err = h.printRun(savedRun{OmittedBytes: r.Output.Omitted, Output: parts})
@@ -251,10 +251,10 @@ func (h *holder) reconcile(ctx context.Context) (finished bool, code int, err er
 	case r.ExitCode == exitNothingHappened:
 		return false, 0, nil
 	default:
-		err = fmt.Errorf("it has exited with %d, which is neither 0 (done) nor %d (nothing happened)", r.ExitCode, exitNothingHappened)
+		err = fmt.Errorf("it exited with code %d, which is neither 0 (done) nor %d (nothing happened)", r.ExitCode, exitNothingHappened)
 	}
 
-	err = fmt.Errorf("the command was not run, and the doubt stays: --reconcile: %w", err)
+	err = fmt.Errorf("the command was not run, and the outcome of the earlier attempt is still unknown: --reconcile: %w", err)
 	return true, 0, errors.Join(err, h.abandon(ctx))
 }
 
@@ -283,7 +283,7 @@ func (h *holder) work(ctx context.Context, command []string) (int, error) {
 	switch {
 	case saving:
 		if err := h.save(ctx, &r.Output, code); err != nil {
-			return 0, fmt.Errorf("the command has exited with %d, but %w: %w", code, errUnsaved, err)
+			return 0, fmt.Errorf("the command exited with code %d, but %w: %w", code, errUnsaved, err)
 		}
 	case r.LeaseEnded || h.lost():
 		return 0, fmt.Errorf("the command was stopped: %w", client.ErrLockLost)
@@ -329,8 +329,8 @@ func (h *holder) fail(ctx context.Context, r report, interrupted bool) error {
 // no effect. It warns the user of the risk. This is the behaviour for users who have not given --release-exit-codes, and
 // they rely on it.
 func (h *holder) assumeHarmless(ctx context.Context, exitCode int) error {
-	fmt.Fprintf(h.Stderr, "syllecta: the exit code %d has freed a protected key, so the work may take effect twice; name the codes "+
-		"that prove that nothing happened with --release-exit-codes, or none with --release-exit-codes=\n", exitCode)
+	fmt.Fprintf(h.Stderr, "syllecta: released a protected key after exit code %d, so the work may run twice; list the codes "+
+		"that are safe to retry in --release-exit-codes, or pass --release-exit-codes= if there are none\n", exitCode)
 	if h.Reconcile != "" {
 		return h.abandon(ctx)
 	}

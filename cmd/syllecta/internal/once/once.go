@@ -77,17 +77,17 @@ type Call struct {
 func (call *Call) Check(command []string) error {
 	switch {
 	case call.Scope == "" || call.Key == "":
-		return errors.New("--scope and --key are required: together they name the work")
+		return errors.New("--scope and --key are required; together they identify the work")
 	case len(command) == 0:
-		return errors.New("the command is missing: write it after --")
+		return errors.New("the command is missing; specify it after --")
 	case call.Lease.Milliseconds() < fsm.MinLeaseMs || call.Lease.Milliseconds() > fsm.MaxLeaseMs:
-		return fmt.Errorf("--lease: %s is not allowed; it must be 1s to 24h", call.Lease)
+		return fmt.Errorf("--lease: invalid value %s; it must be from 1s to 24h", call.Lease)
 	case call.Wait < 0 || call.TTL < 0:
 		return errors.New("--wait and --ttl must not be negative")
 	case call.ReleaseExitCodes != nil && !call.isProtected():
-		return errors.New("--release-exit-codes needs --reconcile or --at-most-once; without them, every failure frees the key")
+		return errors.New("--release-exit-codes requires --reconcile or --at-most-once; without them, every failure releases the key")
 	case len(call.ReleaseExitCodes) > 0 && call.KeepFailures:
-		return errors.New("--release-exit-codes names a code, but --keep-failures saves every failure; leave one of them out")
+		return errors.New("--release-exit-codes must be empty with --keep-failures, which saves every failure")
 	}
 	return nil
 }
@@ -103,8 +103,8 @@ func (call *Call) isProtected() bool { return call.AtMostOnce || call.Reconcile 
 func (call *Call) Run(ctx context.Context, c *client.Client, command []string) (int, error) {
 	owners := strings.Fields(os.Getenv(ownersVariable))
 	if call.heldBy(ctx, c, owners) {
-		return 0, errors.New("the command was not run: this call is part of the command that holds the lock, and would wait for " +
-			"itself; give it another key")
+		return 0, errors.New("the command was not run: this call is nested in the command that holds the lock, so it would wait for " +
+			"itself; use a different key")
 	}
 
 	for claims := 1; ; claims++ {
@@ -132,7 +132,7 @@ func (call *Call) flush(ctx context.Context, c *client.Client) {
 	stop := context.AfterFunc(ctx, func() { time.AfterFunc(signalledFlushTime, cancel) })
 	defer stop()
 	if c.Flush(flushing) != nil && ctx.Err() == nil {
-		fmt.Fprintln(call.Stderr, "syllecta: the key may still be locked, because the cluster has not responded")
+		fmt.Fprintln(call.Stderr, "syllecta: the key may still be locked, because the cluster did not respond")
 	}
 }
 

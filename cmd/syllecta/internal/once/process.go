@@ -67,7 +67,7 @@ func (p *process) send(o order) { _ = json.NewEncoder(p.socket).Encode(o) }
 
 func (p *process) awaitReport() (r report, err error) {
 	if err := json.NewDecoder(p.socket).Decode(&r); err != nil {
-		return r, errors.New("its supervisor was killed")
+		return r, errors.New("its supervisor process was killed")
 	}
 	return r, nil
 }

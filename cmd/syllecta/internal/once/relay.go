@@ -144,7 +144,7 @@ func (r *relay) drain() <-chan struct{} {
 // giveUp stops waiting for a reader that does not take the output. It records an error, and closes the channel that the
 // method drain returns.
 func (r *relay) giveUp() {
-	r.fail(errors.New("its reader does not take it"))
+	r.fail(errors.New("the receiving process is not reading it"))
 	r.closeDrained()
 }
 

@@ -45,7 +45,7 @@ type order struct {
 // report is the supervisor's message to the holder after the command has ended, or could not start.
 type report struct {
 	NotRun     string // why the command could not start
-	TooLate    bool   // it could not start because too little of the lease was left
+	TooLate    bool   // it could not start because the lease was about to expire
 	ExitCode   int
 	Stopped    bool   // the supervisor has stopped the command
 	LeaseEnded bool   // it was stopped because the lease was about to expire
@@ -100,7 +100,7 @@ func supervise(socket *os.File, command []string) {
 		return
 	}
 	if time.Now().After(first.BeginBy) {
-		_ = json.NewEncoder(socket).Encode(report{NotRun: "too little of the lease was left", TooLate: true})
+		_ = json.NewEncoder(socket).Encode(report{NotRun: "the lease was about to expire", TooLate: true})
 		return
 	}
 

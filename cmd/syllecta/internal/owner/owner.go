@@ -154,7 +154,7 @@ func (p *Place) eachOfRoot(visit func(root *os.Root, name string, info fs.FileIn
 			return fs.SkipDir
 		}
 		if first == nil && err != nil && !errors.Is(err, fs.ErrNotExist) { // A running node deletes files meanwhile.
-			first = fmt.Errorf("giving %s to user %d and group %d: %w", filepath.Join(p.dir, name), p.uid, p.gid, err)
+			first = fmt.Errorf("changing the owner of %s to user %d and group %d: %w", filepath.Join(p.dir, name), p.uid, p.gid, err)
 		}
 		return nil
 	})

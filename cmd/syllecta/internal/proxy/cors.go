@@ -31,18 +31,18 @@ func ParseOrigin(text string) (string, error) {
 	u, err := url.Parse(text)
 	switch {
 	case strings.Contains(text, anyOrigin):
-		return "", errors.New("an origin cannot have a wildcard; name each origin, or allow all with * alone")
+		return "", errors.New("an origin cannot contain a wildcard; list each origin, or use * alone to allow all")
 	case strings.ContainsFunc(text, func(r rune) bool { return r > '~' }):
-		return "", errors.New("an origin must be ASCII; write its host with xn--, as browsers send it")
+		return "", errors.New("an origin must be ASCII; write its host in Punycode (xn--), as browsers do")
 	case err != nil || u.Hostname() == "" || text != u.Scheme+"://"+u.Host || strings.HasSuffix(text, ":"):
-		return "", errors.New("an origin has only a scheme, a host and perhaps a port, such as https://shop.example, and no slash at its end")
+		return "", errors.New("an origin must be a scheme, a host and an optional port, such as https://shop.example, without a trailing slash")
 	case u.Port() == "":
 		return text, nil
 	}
 
 	port, err := strconv.ParseUint(u.Port(), 10, 16)
 	if err != nil || port == 0 {
-		return "", errors.New("the port of an origin must be 1 to 65535")
+		return "", errors.New("the port of an origin must be from 1 to 65535")
 	}
 	text = strings.TrimSuffix(text, ":"+u.Port())
 	if port == defaultPorts[u.Scheme] {

@@ -28,7 +28,7 @@ const (
 	copyBytes = 8 << 10
 )
 
-var errTimeout = errors.New("the service was silent for longer than --timeout")
+var errTimeout = errors.New("the service sent nothing for longer than --timeout")
 
 // unlogged silences ReverseProxy. Proxy.forward logs the same errors, together with the outcome of the request.
 var unlogged = log.New(io.Discard, "", 0)
@@ -131,7 +131,7 @@ func (p *Proxy) newReverseProxy(x *exchange, via sender, failure *error) *httput
 			x.status = res.StatusCode
 			return nil
 		case res.StatusCode < http.StatusOK:
-			return fmt.Errorf("the status %d does not fit the request", res.StatusCode)
+			return fmt.Errorf("unexpected status %d for this request", res.StatusCode)
 		case x.keyed && res.ContentLength < 0:
 			// For a response of unknown length, ReverseProxy ignores FlushInterval and flushes at once. So hide that the
 			// length is unknown.
@@ -168,10 +168,10 @@ func (x *exchange) recordFailure(logger *slog.Logger, connected, responded bool)
 		logger.Warn("cannot reach the service")
 	case x.keyed && x.upload.broken.Load() && !responded:
 		x.outcome = incomplete
-		logger.Info("the upload broke off, so the service has no whole request")
+		logger.Info("upload interrupted; the service did not receive the complete request")
 	default:
 		x.outcome = unknown
-		logger.Warn("no whole response from the service; the outcome is unknown")
+		logger.Warn("no complete response from the service; the outcome is unknown")
 	}
 }
 

@@ -195,7 +195,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		if p.config.PrincipalCookie != "" {
 			name = "cookie " + p.config.PrincipalCookie
 		}
-		p.refuse(x, http.StatusBadRequest, "a request with an Idempotency-Key needs exactly one "+name+" with a value; nothing was done")
+		p.refuse(x, http.StatusBadRequest, "a request with an Idempotency-Key must have exactly one "+name+" with a value; the request was not processed")
 		return
 	}
 
@@ -208,13 +208,13 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case x.status != 0: // The response has begun, so only a broken connection can tell the caller that it is incomplete.
 		panic(http.ErrAbortHandler)
 	case x.outcome == unreached:
-		p.refuse(x, http.StatusServiceUnavailable, "the service cannot be reached; nothing was done, so retry")
+		p.refuse(x, http.StatusServiceUnavailable, "the service is unreachable; the request was not processed, so you can retry it")
 	case x.outcome == incomplete:
 		p.refuse(x, http.StatusBadRequest, "the body is incomplete; retry with the same key")
 	case x.timedOut:
-		p.refuse(x, http.StatusGatewayTimeout, "the service has not responded in time; the outcome of the request is unknown")
+		p.refuse(x, http.StatusGatewayTimeout, "the service did not respond in time; the outcome of the request is unknown")
 	default:
-		p.refuse(x, http.StatusBadGateway, "the connection to the service broke; the outcome of the request is unknown")
+		p.refuse(x, http.StatusBadGateway, "the connection to the service was lost; the outcome of the request is unknown")
 	}
 }
 

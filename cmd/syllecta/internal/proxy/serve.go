@@ -60,11 +60,11 @@ func (p *Proxy) Serve(ctx context.Context, callers, metrics net.Listener) error 
 	defer cancel()
 	err := server.Shutdown(drain)
 	if errors.Is(err, context.DeadlineExceeded) {
-		log.Warn("cutting off the requests that still run")
+		log.Warn("aborting requests that are still in flight")
 		err = nil
 	}
 	if err := p.client.Flush(drain); err != nil {
-		log.Warn("ending with unsaved responses or unreleased keys", "error", err)
+		log.Warn("exiting with unsaved responses or unreleased keys", "error", err)
 	}
 	return err
 }

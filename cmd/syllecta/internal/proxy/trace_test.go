@@ -28,7 +28,7 @@ func TestLogOfABlockedKeyHasTheTrace(t *testing.T) {
 		if len(lines) != 2 {
 			t.Fatalf("the log has %d lines, want one about the service and one about the key", len(lines))
 		}
-		for _, about := range []string{"no whole response", "owner="} {
+		for _, about := range []string{"no complete response", "owner="} {
 			line := <-lines
 			wantEqual(t, about+" in "+line, strings.Contains(line, about), true)
 			wantEqual(t, "the trace in "+line, regexp.MustCompile(`traceparent=\S*`).FindString(line), want)

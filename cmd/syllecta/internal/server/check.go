@@ -51,7 +51,7 @@ func Check(s settings.Node) (nodeID string, err error) {
 			continue // the address is empty, so its listener is off
 		}
 		if err := settings.TryPort("udp", net.JoinHostPort(host, "0")); err != nil {
-			return "", fmt.Errorf("this machine cannot listen at %s: %w", address, err)
+			return "", fmt.Errorf("this machine cannot listen on %s: %w", address, err)
 		}
 	}
 	return cluster.CheckConfig(s.Cluster)

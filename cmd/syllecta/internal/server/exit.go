@@ -60,7 +60,7 @@ func (e emergencyExit) onFailure(fatal <-chan error) (removed <-chan error, stop
 				removal <- err
 				return
 			}
-			e.now("the node cannot go on", "error", err)
+			e.now("the node cannot continue", "error", err)
 		}
 	})
 	return removal, func() {
@@ -71,5 +71,5 @@ func (e emergencyExit) onFailure(fatal <-chan error) (removed <-chan error, stop
 
 // after ends the process if the shutdown takes longer than limit.
 func (e emergencyExit) after(limit time.Duration) {
-	time.AfterFunc(limit, func() { e.now("shutdown takes too long; exiting now", "limitMs", limit.Milliseconds()) })
+	time.AfterFunc(limit, func() { e.now("shutdown timed out; exiting now", "limitMs", limit.Milliseconds()) })
 }

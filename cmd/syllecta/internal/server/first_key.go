@@ -51,7 +51,7 @@ func welcome(ctx context.Context, s *settings.Node, tokens *reloadedTokens, serv
 	if !s.API.NoBackoffice {
 		next = append(next, "forTheBackoffice", "syllecta backoffice"+asAdmin)
 	}
-	log.Info("ready to use; keep a copy of the key for webhooks", append(next, "kekFile", s.KEKFile)...)
+	log.Info("ready to use; back up the key-encryption key, which protects webhook data", append(next, "kekFile", s.KEKFile)...)
 }
 
 // createFirstKey creates the first tenant and its API key, unless an earlier start has done so. It changes nothing in a cluster that
@@ -69,7 +69,8 @@ func createFirstKey(ctx context.Context, adminToken, file string, server *api.Se
 		}
 	}
 	if !isMissing(file) {
-		return fmt.Errorf("%s has the key of another cluster: restore that cluster's backup, or delete the file and start again", file)
+		return fmt.Errorf("%s contains an API key of another cluster; restore that cluster's backup, or delete the file and start again",
+			file)
 	}
 
 	admin, err := client.New(client.WithServers("http://in-process"), client.WithAdminToken(adminToken),

@@ -69,7 +69,7 @@ func startNotifier(log *slog.Logger) *notifier {
 	}
 	watchdog, err := daemon.SdWatchdogEnabled(false)
 	if err != nil {
-		log.Warn("cannot serve the watchdog of the service manager", "error", err)
+		log.Warn("cannot read the service manager's watchdog settings", "error", err)
 	}
 	n := newNotifier(log, watchdog)
 	if dir := os.Getenv("RUNTIME_DIRECTORY"); dir != "" {

@@ -24,7 +24,7 @@ func outgoingProxy(s *settings.Node) (*delivery.Proxy, error) {
 		}
 		password = bytes.TrimSpace(password)
 		if len(password) == 0 || bytes.ContainsRune(password, '\n') {
-			return nil, fmt.Errorf("the proxy's password: %s must have one line, with the password", file)
+			return nil, fmt.Errorf("the proxy's password: %s must contain the password on a single line", file)
 		}
 		u.User = url.UserPassword(u.User.Username(), string(password))
 	}

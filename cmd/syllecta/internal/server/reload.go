@@ -23,7 +23,7 @@ func (r *reloads) add(reload func()) {
 func (r *reloads) run(log *slog.Logger) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	log.Info("got SIGHUP; reloading certificates, keys and tokens; settings need a restart")
+	log.Info("received SIGHUP; reloading certificates, keys and tokens; other settings require a restart")
 	for _, reload := range r.all {
 		reload()
 	}

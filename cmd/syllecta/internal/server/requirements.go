@@ -22,13 +22,13 @@ const (
 // if that number is less than wanted.
 func fitConnections(wanted, limit int, log *slog.Logger) (int, error) {
 	if limit < fewestOpenFiles {
-		return 0, fmt.Errorf("the limit of open files is %d, and a node needs at least %d; raise it to 65536 with `ulimit -n` or "+
+		return 0, fmt.Errorf("the open file limit is %d, but a node needs at least %d; raise it to 65536 with `ulimit -n` or "+
 			"LimitNOFILE. Nothing was changed", limit, fewestOpenFiles)
 	}
 	reserved := min(max(limit/4, fewestReservedFiles), mostReservedFiles)
 	fit := max(limit-reserved, limit/4)
 	if fit < wanted {
-		log.Warn("the limit of open files allows fewer connections than --max-connections; raise it with `ulimit -n` or LimitNOFILE",
+		log.Warn("the open file limit allows fewer connections than --max-connections; raise it with `ulimit -n` or LimitNOFILE",
 			"openFiles", limit, "connections", fit, "wantedConnections", wanted)
 	}
 	return fit, nil
@@ -38,7 +38,8 @@ func fitConnections(wanted, limit int, log *slog.Logger) (int, error) {
 // that clients can still read the saved results.
 func checkMemory(m cluster.Memory, log *slog.Logger) {
 	if m.Reaches(cluster.MemoryFullPercent) {
-		log.Error("the memory budget is too small even for an empty node; it refuses new claims, and may run out of memory. Give it 256 MiB or more",
+		log.Error("the memory budget is too small even for an empty node; it rejects new claims, and may run out of memory. "+
+			"Give it 256 MiB or more",
 			"budgetBytes", m.Budget, "usedBytes", m.Used)
 	}
 }

@@ -55,10 +55,11 @@ func findSecrets(s *settings.Node, create func(file *string, content string) err
 		case !isMissing(path):
 			continue
 		case !alone:
-			return fmt.Errorf("%s is missing: all nodes need the same, so copy it from another node; only --bootstrap creates it", path)
+			return fmt.Errorf("%s is missing; all nodes need the same file, so copy it from another node; only --bootstrap creates it",
+				path)
 		case secret.file == &s.KEKFile && cluster.HasNode(s.Cluster.DataDir):
-			return fmt.Errorf("%s is missing, and a new key could not decrypt the webhooks in %s: put your copy back; "+
-				"if this node never had a key, create one with: syllecta kek generate --out %s",
+			return fmt.Errorf("%s is missing, and a new key could not decrypt the webhooks in %s; "+
+				"restore the file from your copy; if this node never had a key, create one with: syllecta kek generate --out %s",
 				path, s.Cluster.DataDir, shellWord(path))
 		}
 		if err := create(secret.file, secret.content); err != nil {

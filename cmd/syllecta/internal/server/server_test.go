@@ -144,7 +144,7 @@ func TestVaultFollowsItsFile(t *testing.T) {
 				t.Errorf("got %q, %v; want %q", id, ok, c.want)
 			}
 		}
-		if said := log.String(); strings.Contains(said, "kek_1:x") || !strings.Contains(said, "line 1: the key of kek_1") ||
+		if said := log.String(); strings.Contains(said, "kek_1:x") || !strings.Contains(said, "line 1: the key kek_1") ||
 			!strings.Contains(said, "the old one stays in use") {
 			t.Errorf("the log says %s", said)
 		}

@@ -30,7 +30,7 @@ func ReadTokens(s *settings.Node, log *slog.Logger) (err error) {
 
 func warnOfQuotes(adminToken, file string, log *slog.Logger) {
 	if _, err := input.Secret(adminToken); err != nil {
-		log.Warn("the quotes around the admin token count as part of it", "file", file)
+		log.Warn("the admin token is enclosed in quotes, which are treated as part of the token", "file", file)
 	}
 }
 

@@ -42,7 +42,7 @@ const Properties = "LoadState,ActiveState,MainPID,Result,UnitFileState,StatusTex
 const systemctlTimeout = time.Minute
 
 // ErrNone means that systemd has no unit named syllecta.service.
-var ErrNone = errors.New("this machine has no systemd service syllecta")
+var ErrNone = errors.New("the systemd unit syllecta.service is not installed on this machine")
 
 // Service describes how systemd runs the node of this machine.
 type Service struct {
@@ -170,7 +170,7 @@ func (s *Service) readVariables(file string, read ReadFile) error {
 	// If systemd runs this process as the service's ExecReload command, an unreadable file is no error. systemd has then
 	// already put the file's variables into this process's environment.
 	if err != nil && !errors.Is(err, fs.ErrNotExist) && !s.Reloads {
-		return fmt.Errorf("reading the variables of the service: %w", err)
+		return fmt.Errorf("reading the service's environment file: %w", err)
 	}
 	for _, m := range assignment.FindAllStringSubmatch(strings.ReplaceAll(string(text), "\\\n", ""), -1) {
 		s.Environ = append(s.Environ, m[1]+"="+input.Value(m[2]))
@@ -213,7 +213,7 @@ func (s *Service) readFlags(args []string) error {
 	flags.StringVar(&s.ConfigFile, "config", "", "")
 	flags.ParseErrorsAllowlist.UnknownFlags = true // The command line may have the flags of a wrapper, such as taskset.
 	if err := flags.Parse(args); err != nil {
-		return fmt.Errorf("the command line of the service: %w", err)
+		return fmt.Errorf("parsing the service's command line: %w", err)
 	}
 	flags.Visit(func(f *pflag.Flag) {
 		if settings.IsFlag(f) {
@@ -236,11 +236,11 @@ func (s *Service) Stopped() bool { return s.State == "inactive" || s.State == "f
 func (s *Service) User() (uid, gid int, groups []int, err error) {
 	u, err := user.Lookup(cmp.Or(s.user, "root"))
 	if err != nil {
-		return 0, 0, nil, fmt.Errorf("the user of the service: %w", err)
+		return 0, 0, nil, fmt.Errorf("looking up the service's user: %w", err)
 	}
 	ids, err := u.GroupIds()
 	if err != nil {
-		return 0, 0, nil, fmt.Errorf("the groups of the service: %w", err)
+		return 0, 0, nil, fmt.Errorf("looking up the service's groups: %w", err)
 	}
 	for _, name := range s.groups {
 		if group, err := user.LookupGroup(name); err == nil {
@@ -269,7 +269,7 @@ func (s *Service) BecomeUser() error {
 		return err
 	}
 	if err := errors.Join(syscall.Setgroups(groups), syscall.Setgid(gid), syscall.Setuid(uid)); err != nil {
-		return fmt.Errorf("becoming the user of the service: %w", err)
+		return fmt.Errorf("switching to the service's user: %w", err)
 	}
 	return nil
 }
@@ -284,7 +284,7 @@ func (s *Service) Reaches(n settings.Node) error {
 	} {
 		for _, dir := range s.hidden {
 			if strings.HasPrefix(path+"/", dir+"/") {
-				return fmt.Errorf("the service cannot use %s, because its unit hides %s; choose another place", path, dir)
+				return fmt.Errorf("the service cannot use %s, because its systemd unit hides %s; choose a different path", path, dir)
 			}
 		}
 	}

@@ -148,7 +148,7 @@ func checkMarks(text []byte) error {
 		}
 		at += found[1]
 		if count > maxMarks {
-			return fmt.Errorf("line %d: over %d keys, list elements and levels of nesting is more than settings need; is this the right file?",
+			return fmt.Errorf("line %d: the file has more than %d keys, list elements and nesting levels; check that it is the right file",
 				lineAt(text, at)+1, maxMarks)
 		}
 	}

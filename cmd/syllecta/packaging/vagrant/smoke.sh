@@ -29,7 +29,7 @@ ask() {
       --request "$2" "$(url $((turn % nodes + 1)))$3" --data "${4:-}" && return
     sleep 0.05
   done
-  fail "$2 $3 was answered by no node for $patience s"
+  fail "$2 $3 did not succeed on any node within $patience s"
 }
 
 # write claims and completes keys until it is told to stop, and notes each when it was acknowledged.
@@ -60,7 +60,7 @@ await() {
 find_leader() {
   local until=$((SECONDS + patience))
   until ask admin GET /v1/admin/status | sed -n 's/.*"leaderId":"\(node[0-9]*\)[a-z]*".*/\1/p' | grep .; do
-    [ "$SECONDS" -lt "$until" ] || fail "no node has led for $patience s"
+    [ "$SECONDS" -lt "$until" ] || fail "no leader was elected within $patience s"
     sleep 0.2
   done
 }
@@ -75,7 +75,7 @@ write &
 writer=$!
 await "$before"
 leader=$(find_leader)
-echo "$(acknowledged) keys acknowledged; killing $leader, which leads"
+echo "$(acknowledged) keys acknowledged; killing the leader, $leader"
 restarts=$(on "$leader" 'systemctl show --property NRestarts --value syllecta &&
   sudo systemctl kill --signal=KILL --kill-whom=main syllecta')
 await $(($(acknowledged) + after))
@@ -98,7 +98,7 @@ while ! curl --silent --fail --output /dev/null --cacert "$files/tls/ca.pem" "$(
   sleep 0.2
 done
 [ "$(on "$leader" 'systemctl show --property NRestarts --value syllecta')" -gt "$restarts" ] ||
-  fail "systemd does not say that it restarted $leader"
+  fail "systemd did not report a restart of $leader"
 
 gap=$(awk 'NR > 1 && $2 - last > gap { gap = $2 - last } { last = $2 } END { print gap }' "$work/acknowledged")
 echo "passed: $(acknowledged) keys acknowledged, none lost; longest time without an acknowledgement $gap ms"

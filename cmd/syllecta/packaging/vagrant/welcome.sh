@@ -17,8 +17,8 @@ fi
 syllecta cluster status
 cat <<END
 
-The cluster is ready, and reached from the host at $*
-Its certificates are signed by .vagrant/syllecta/tls/ca.pem, its admin token is .vagrant/syllecta/admin-token.
+The cluster is ready. From the host, you can reach it at $*
+Its certificates are signed by .vagrant/syllecta/tls/ca.pem, and its admin token is in .vagrant/syllecta/admin-token.
 
   API_KEY=$(cat $key)      # tenant "demo"
   curl --cacert .vagrant/syllecta/tls/ca.pem -X POST $1/v1/record -H "Authorization: Bearer \$API_KEY" \\

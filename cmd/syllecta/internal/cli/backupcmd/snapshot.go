@@ -75,7 +75,7 @@ func inspect(t *cli.Terminal, name string, f *backupfile.File) (inspectedFile, e
 func (i *inspectedFile) describe(w io.Writer) error {
 	s := i.State
 	of := "cluster " + s.ClusterID
-	made := "by a node for itself (it comes out of a data directory)"
+	made := "automatically by a node (a snapshot from its data directory)"
 	if b := i.Backup; b != nil {
 		of = fmt.Sprintf("cluster %s (%s)", cli.Printable(b.ClusterName), s.ClusterID)
 		made = fmt.Sprintf("%s by node %s, version %s",
@@ -83,19 +83,19 @@ func (i *inspectedFile) describe(w io.Writer) error {
 	}
 	level := fmt.Sprint(s.FeatureLevel)
 	if i.ConvertedFrom != "" {
-		level += ", when converted from the format of release " + i.ConvertedFrom
+		level += ", after conversion from the format of release " + i.ConvertedFrom
 	}
 	size := words.Size(i.bytes)
 	if len(i.layers) > 0 {
-		size += ", when unpacked from " + strings.Join(i.layers, " and ")
+		size += ", after unpacking from " + strings.Join(i.layers, " and ")
 	}
 	for _, line := range [][2]string{
 		{"File", fmt.Sprintf("%s, %s", cli.Printable(backupName(i.path)), size)},
-		{"Of", of},
-		{"Made", made},
+		{"Source", of},
+		{"Created", made},
 		{"Log", fmt.Sprintf("index %d, term %d", s.Index, s.Term)},
 		{"Clock", time.UnixMilli(s.ClockMs).UTC().Format(time.RFC3339Nano)},
-		{"Fences", fmt.Sprintf("epoch %d, %d grants in it", s.Epoch, s.Grants)},
+		{"Fences", fmt.Sprintf("epoch %d, %d issued in this epoch", s.Epoch, s.Grants)},
 		{"Feature level", level},
 		{"Tenants", fmt.Sprintf("%d, with %d API keys", s.Tenants, s.Keys)},
 		{"Needs kek", cmp.Or(strings.Join(i.kekIDs(), ", "), "none")},
@@ -188,8 +188,9 @@ otherwise.` + "\n\n" + backupFormsHelp,
 			if err != nil {
 				return err
 			}
-			_, err = fmt.Fprintf(t.Out, "%s is complete and undamaged: %d bytes, %d records, %d locks\n",
-				cli.Printable(backupName(file.path)), file.bytes, file.State.Records, file.State.Locks)
+			_, err = fmt.Fprintf(t.Out, "%s is complete and undamaged: %d bytes, %s, %s\n",
+				cli.Printable(backupName(file.path)), file.bytes,
+				cli.Count(file.State.Records, "record"), cli.Count(file.State.Locks, "lock"))
 			return err
 		}),
 	}
@@ -260,7 +261,7 @@ func (f *saveFlags) save(ctx context.Context, path string) error {
 	}
 
 	if _, err := os.Lstat(path); err == nil && !f.force {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s exists; --force replaces it", path))
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("%s already exists; use --force to overwrite it", path))
 	}
 	file, err := saveToFile(ctx, t, c, path, recipients...)
 	if err != nil {
@@ -274,11 +275,15 @@ func printSaved(t *cli.Terminal, file *inspectedFile, recipients int) error {
 	if recipients > 0 {
 		size += ", encrypted to " + cli.Count(recipients, "recipient")
 	}
-	if file.checksumsOnly() {
-		return t.Say("saved %s: %s, of cluster %s at index %d", file.path, size, file.Backup.ClusterName, file.State.Index)
+	summary := size
+	if !file.checksumsOnly() {
+		summary += ", " + cli.Count(file.State.Records, "record") + ", " + cli.Count(file.State.Locks, "lock")
 	}
-	return t.Say("saved %s: %s, %d records, %d locks, of cluster %s at index %d", file.path, size,
-		file.State.Records, file.State.Locks, file.Backup.ClusterName, file.State.Index)
+	if err := t.Say("saved %s: %s, from cluster %s at index %d", file.path, summary, file.Backup.ClusterName, file.State.Index); err != nil {
+		return err
+	}
+	return t.Say("Next, copy the backup to a safe place outside the cluster. It does not include the key-encryption key, " +
+		"so keep a separate copy of that key.")
 }
 
 // recipientsOf returns the recipients of --encrypt-to and --recipients-file together.
@@ -299,7 +304,7 @@ func recipientsOf(values, files []string) ([]backupfile.Recipient, error) {
 
 func saveToOutput(ctx context.Context, t *cli.Terminal, c *client.Client, recipients ...backupfile.Recipient) error {
 	if cli.IsTerminal(t.Out) {
-		return cli.UsageErrorf("a backup cannot be written to a terminal: redirect the output, or name a file")
+		return cli.UsageErrorf("a backup cannot be written to a terminal: redirect the output, or specify a file")
 	}
 	_, _, err := saveTo(ctx, t, c, t.Out, recipients)
 	return err
@@ -323,7 +328,7 @@ func saveToFile(ctx context.Context, t *cli.Terminal, c *client.Client, path str
 		if file.Inspection, file.bytes, err = saveTo(ctx, t, c, f, recipients); err != nil {
 			return err
 		}
-		m := t.StartTransfer("saved", file.bytes, "writing it to the disk")
+		m := t.StartTransfer("saved", file.bytes, "syncing to disk")
 		defer m.Finish()
 		m.Set(file.bytes)
 		return f.Sync() // this may take long, so do it while progress is still shown
@@ -353,7 +358,7 @@ func saveTo(ctx context.Context, t *cli.Terminal, c *client.Client, w io.Writer,
 	newerRelease := errors.Is(err, fsm.ErrUnsupported)
 	switch {
 	case newerRelease && info != nil:
-		fmt.Fprintf(t.Err, "syllecta: warning: the backup is of the newer version %s, so only its checksums were verified\n",
+		fmt.Fprintf(t.Err, "syllecta: warning: the backup was created by a newer version (%s), so only its checksums were verified\n",
 			cli.Printable(info.Version))
 		contents.State = fsm.Summary{
 			ClusterID: info.ClusterID, Index: info.Index, Term: info.Term,
@@ -364,7 +369,7 @@ func saveTo(ctx context.Context, t *cli.Terminal, c *client.Client, w io.Writer,
 		return contents, 0, fmt.Errorf(
 			"the backup has a newer format, and was not saved: use the cluster's version of syllecta: %w", err)
 	case err == nil && info == nil:
-		err = errors.New("it does not name its cluster")
+		err = errors.New("the cluster information is missing")
 	}
 	if err != nil {
 		return contents, 0, cli.Fail(cli.ExitUnreachable, fmt.Errorf(

@@ -115,13 +115,14 @@ func TestSnapshotEncrypted(t *testing.T) {
 		want            string
 	}{
 		{sealed, "", []string{"verify", "-", "--identity", stranger, "--identity", identity}, cli.ExitOK, "standard input is complete"},
-		{sealed, second, []string{"inspect", "-"}, cli.ExitOK, "when unpacked from age\n"},
-		{sealed, "", []string{"verify", "-"}, cli.ExitUsage, "no identity was given: name the file of its secret key with --identity"},
+		{sealed, second, []string{"inspect", "-"}, cli.ExitOK, "after unpacking from age\n"},
+		{sealed, "", []string{"verify",
+			"-"}, cli.ExitUsage, "no identity was given: specify the identity (secret key) file with --identity"},
 		{sealed, identity, []string{"verify", "-", "--identity", stranger}, cli.ExitUsage, "none of the given identities"},
 		{sealed, identity + ".none", []string{"verify", "-"}, cli.ExitUsage, "SYLLECTA_IDENTITY_FILE: open "},
 		{sealed[:len(sealed)-9], identity, []string{"restore", "-", "--yes"}, cli.ExitFailure, "it is truncated"},
 		{"", "", []string{"restore", "-", "--yes"}, cli.ExitFailure, "standard input: it is empty"},
-		{sealed, identity, []string{"restore", "-"}, cli.ExitUsage, "no terminal to confirm it; add --yes"},
+		{sealed, identity, []string{"restore", "-"}, cli.ExitUsage, "no terminal for the confirmation prompt; add --yes"},
 		{"", "", []string{"save", "-", "--encrypt-to", ""}, cli.ExitUsage, "not an age recipient"},
 		{"", "", []string{"save", filepath.Join(t.TempDir(), "b.age")}, cli.ExitOK, "will not be encrypted"},
 		{sealed, identity, []string{"restore", "-", "--yes"}, cli.ExitOK, "restored 4 records"},
@@ -185,7 +186,7 @@ func TestRestoreWarnsOfAnotherKEK(t *testing.T) {
 	if !strings.Contains(out, "Needs kek      old\n") || !strings.Contains(asJSON, `"kekIds":["old"]`) {
 		t.Errorf("%s%s", out, asJSON)
 	}
-	const older = "the backup needs the key-encryption key old, and nodes of an older release do not say"
+	const older = "the backup needs the key-encryption key old, and the nodes run an older release that does not report its keys"
 	for _, c := range []struct{ check, result, before, after string }{
 		{`{"needed":["old"],"warning":"first"}`, `{"keks":{"needed":["old"],"warning":"second"}}`, "first", "second"},
 		{`{"needed":["old"]}`, `{"keks":{"needed":["old"]}}`, "", ""},

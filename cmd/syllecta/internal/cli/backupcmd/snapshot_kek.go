@@ -55,12 +55,12 @@ func checkKEKs(ctx context.Context, c *client.Client, file *inspectedFile) *type
 	if err == nil {
 		return fit
 	}
-	why := "the cluster did not say which keys it has (" + cli.Shorten(err.Error()) + ")"
+	why := "the cluster's keys could not be checked (" + cli.Shorten(err.Error()) + ")"
 	if refused, ok := errors.AsType[*client.Error](err); ok && refused.Status == http.StatusNotFound {
-		why = "nodes of an older release do not say which keys they have"
+		why = "the nodes run an older release that does not report its keys"
 	}
 	return &types.KEKFit{Needed: ids, Nodes: []types.NodeKEKs{}, Warning: fmt.Sprintf(
-		"the backup needs the key-encryption key %s, and %s; check that it is in the --kek-file of every node, or webhooks fail",
+		"the backup needs the key-encryption key %s, and %s; check that it is in the --kek-file of every node, or webhooks will fail",
 		strings.Join(ids, " and "), why)}
 }
 

@@ -40,7 +40,7 @@ func TestSnapshotSaveKeepsANewerBackup(t *testing.T) {
 		code int
 		want string
 	}{
-		"whole":               {newer, "--force", cli.ExitOK, "of cluster blue at index 3"},
+		"whole":               {newer, "--force", cli.ExitOK, "from cluster blue at index 3"},
 		"as JSON":             {newer, "--json", cli.ExitOK, `"checksumsOnly"`},
 		"changed":             {changed, "--force", cli.ExitUnreachable, "incomplete or damaged"},
 		"cut off":             {newer[:len(newer)-1], "--force", cli.ExitUnreachable, "incomplete or damaged"},

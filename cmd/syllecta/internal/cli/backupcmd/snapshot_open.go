@@ -45,7 +45,7 @@ func (r *backupReader) addTo(cmd *cobra.Command) {
 // because all of its table files are read first. So open shows progress for every local file or directory.
 func (r *backupReader) open(ctx context.Context, name string) (*backupfile.File, error) {
 	if name == backupfile.StandardInput && cli.IsTerminal(r.t.In) {
-		return nil, cli.UsageErrorf("a backup cannot be read from a terminal: redirect the input, or name a file")
+		return nil, cli.UsageErrorf("a backup cannot be read from a terminal: redirect the input, or specify a file")
 	}
 	if err := r.store.check(name); err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (r *backupReader) open(ctx context.Context, name string) (*backupfile.File,
 
 	f, err := backupfile.Open(ctx, name, o)
 	if err == nil && f.Name != name {
-		fmt.Fprintf(r.t.Err, "syllecta: the newest backup there is %s\n", cli.Printable(f.Name))
+		fmt.Fprintf(r.t.Err, "syllecta: using the latest backup, %s\n", cli.Printable(f.Name))
 	}
 	if err == nil || cli.HasExitCode(err) {
 		return f, err
@@ -79,7 +79,7 @@ func (r *backupReader) open(ctx context.Context, name string) (*backupfile.File,
 	missing, _ := errors.AsType[*fs.PathError](err)
 	switch {
 	case errors.Is(err, backupfile.ErrNoIdentity):
-		return nil, cli.UsageErrorf("%s: %w: name the file of its secret key with --identity or %s",
+		return nil, cli.UsageErrorf("%s: %w: specify the identity (secret key) file with --identity or %s",
 			backupName(name), err, identityVariable)
 	case errors.Is(err, backupfile.ErrWrongIdentity),
 		errors.Is(err, backupfile.ErrNotAFile),

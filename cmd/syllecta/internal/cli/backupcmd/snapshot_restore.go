@@ -90,7 +90,7 @@ func (f *restoreFlags) restore(ctx context.Context, path string) error {
 		tty, err := os.OpenFile(f.Term.Keyboard, os.O_RDONLY|syscall.O_NOCTTY, 0)
 		if err != nil {
 			return cli.UsageErrorf("a restore replaces everything in the cluster: " +
-				"standard input has the backup, and there is no terminal to confirm it; add --yes")
+				"the backup is read from standard input, and there is no terminal for the confirmation prompt; add --yes")
 		}
 		defer tty.Close()
 		keyboard = tty
@@ -120,7 +120,8 @@ func (f *restoreFlags) restore(ctx context.Context, path string) error {
 	// A leader of an older release does not report on key-encryption keys, so use this command's own check in that case.
 	done.KEKs = cmp.Or(done.KEKs, keks)
 
-	text := fmt.Sprintf("restored %d records at index %d; fences go on in epoch %d\n", done.Records, done.Index, done.Epoch)
+	text := fmt.Sprintf("restored %s at index %d; new fencing tokens use epoch %d\n",
+		cli.Count(done.Records, "record"), done.Index, done.Epoch)
 	text += kekWarning(done.KEKs)
 	text += f.describeRevoked(done.RevokedKeys, done.RevokedKeyIDs)
 	text += describeUndone(done, file.Directory)
@@ -162,7 +163,7 @@ func (f *restoreFlags) describeRevoked(total int, ids []string) string {
 	}
 	become := "stay revoked"
 	if f.reviveKeys {
-		become = "are good again"
+		become = "are valid again"
 	}
 	shown := ids[:min(len(ids), maxShownKeys)]
 	more := ""
@@ -207,7 +208,7 @@ func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *insp
 	}
 
 	warnings := warning + f.describeRevoked(len(revoked), revoked)
-	prompt := fmt.Sprintf("%-14s cluster %s (%s): %d records, %d locks\n\n%sThis replaces everything in it. "+
+	prompt := fmt.Sprintf("%-14s cluster %s (%s): %d records, %d locks\n\n%sThis replaces all data in the cluster. "+
 		"Type the cluster's name to continue: ", "Replaces",
 		cli.Printable(now.ClusterName), cli.Printable(now.ClusterID), now.Records, now.Locks, warnings)
 	typed, err := f.Term.Ask(ctx, keyboard, prompt)
@@ -215,7 +216,7 @@ func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *insp
 		return fmt.Errorf("nothing was changed: %w", err)
 	}
 	if typed != now.ClusterName {
-		return cli.Fail(cli.ExitFailure, fmt.Errorf("that is not the name of the cluster: nothing was changed"))
+		return cli.Fail(cli.ExitFailure, fmt.Errorf("the input does not match the cluster name %q; nothing was changed", now.ClusterName))
 	}
 	return nil
 }
@@ -229,7 +230,7 @@ func (f *restoreFlags) upload(ctx context.Context, c *client.Client, file io.Rea
 		return nil, err
 	}
 	watching, stop := context.WithCancel(ctx)
-	m := cli.NewTransfer("sent", size, "the cluster applies it")
+	m := cli.NewTransfer("sent", size, "waiting for the cluster to apply it")
 	start := time.Now()
 	finish := f.Term.StartMeter(func(time.Duration) string {
 		if m.Bytes() >= size {

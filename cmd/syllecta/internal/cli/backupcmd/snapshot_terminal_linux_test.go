@@ -28,7 +28,8 @@ func TestRestoreFromAPipeIsConfirmed(t *testing.T) {
 		}
 		env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token, "TMPDIR": t.TempDir()}
 		_, errText, code := program.RunPiped(t, env, bytes.NewReader(backupUnderKEK(t)), tty.Name(), "snapshot", "restore", "-")
-		if code != want || restored.Load() != (want == cli.ExitOK) || !strings.Contains(errText, "warning: another key\nThis replaces everything") {
+		if code != want || restored.Load() != (want == cli.ExitOK) || !strings.Contains(errText, "warning: another key\n"+
+			"This replaces all data") {
 			t.Errorf("%q: exit code %d, %s", typed, code, errText)
 		}
 		if _, errText, code = program.RunPiped(t, env, tty, "", "snapshot", "verify", "-"); code != cli.ExitUsage || !strings.Contains(errText, "from a terminal") {
@@ -44,7 +45,7 @@ func TestUnconfirmedRestoreNamesTheCause(t *testing.T) {
 	})
 	const ctrlD = "\x04"
 	for typed, want := range map[string]string{
-		"blue\n": "that is not the name of the cluster: nothing was changed",
+		"blue\n": "the input does not match the cluster name \"green\"; nothing was changed",
 		ctrlD:    "nothing was changed: EOF",
 	} {
 		keyboard, tty := clitest.OpenTerminal(t)

@@ -110,7 +110,9 @@ func TestSnapshotSave(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "b.snapshot")
 	out, errText, code := program.Run(t, a.env(), "snapshot", "save", path)
-	want := fmt.Sprintf("saved %s: %s, 1 records, 0 locks, of cluster blue at index 3\n",
+	want := fmt.Sprintf("saved %s: %s, 1 record, 0 locks, from cluster blue at index 3\n"+
+		"Next, copy the backup to a safe place outside the cluster. "+
+		"It does not include the key-encryption key, so keep a separate copy of that key.\n",
 		path, words.Size(int64(len(a.save))))
 	if code != cli.ExitOK || out != want || errText != "" {
 		t.Errorf("%d %q %q", code, out, errText)
@@ -123,7 +125,7 @@ func TestSnapshotSave(t *testing.T) {
 		t.Errorf("%v, %v", info, err)
 	}
 	if _, errText, code = program.Run(t, a.env(), "snapshot", "save", path); code != cli.ExitConflict ||
-		!strings.Contains(errText, "--force replaces it") {
+		!strings.Contains(errText, "use --force to overwrite it") {
 		t.Errorf("over an existing file: %d %q", code, errText)
 	}
 	if out, _, code = program.Run(t, a.env(), "snapshot", "save", "-"); code != cli.ExitOK || out != string(a.save) {
@@ -169,9 +171,9 @@ func TestSnapshotRestore(t *testing.T) {
 		t.Fatal("something was sent")
 	}
 	out, _, code := program.Run(t, a.env(), "snapshot", "restore", path, "--yes", "--other-cluster")
-	if code != cli.ExitOK || out != "restored 4 records at index 9; fences go on in epoch 3\n"+
+	if code != cli.ExitOK || out != "restored 4 records at index 9; new fencing tokens use epoch 3\n"+
 		"API keys that were revoked since the backup was taken, and stay revoked: key_1, key_2 and 10 more\n"+
-		"webhook deliveries are held, 1 event queued: release them with: syllecta cluster release-deliveries\n" {
+		"webhook deliveries are held, 1 event queued; to resume them, run: syllecta cluster release-deliveries\n" {
 		t.Errorf("%d %q", code, out)
 	}
 	if !bytes.Equal(a.restored, a.save) || a.query != "otherCluster=true" || a.tokens[0] != "Bearer "+clitest.Token {
@@ -188,7 +190,7 @@ func TestSnapshotRestore(t *testing.T) {
 		}
 	}
 	out, _, code = program.Run(t, a.env(), "snapshot", "restore", path, "--yes", "--revive-keys")
-	if code != cli.ExitOK || a.query != "reviveKeys=true" || !strings.Contains(out, "are good again: key_1") {
+	if code != cli.ExitOK || a.query != "reviveKeys=true" || !strings.Contains(out, "are valid again: key_1") {
 		t.Errorf("%d, query %q, %s", code, a.query, out)
 	}
 }
@@ -224,7 +226,7 @@ func TestSnapshotInspect(t *testing.T) {
 	}
 	out, _, code := program.Run(t, nil, "snapshot", "inspect", path)
 	for _, want := range []string{
-		"Of             cluster blue (c1)\n", "Made           2026-11-20T12:00:00Z by node n\ufffd1, version 1.0\n",
+		"Source         cluster blue (c1)\n", "Created        2026-11-20T12:00:00Z by node n\ufffd1, version 1.0\n",
 		"Log            index 3, term 1\n", "Tenants        1, with 0 API keys\n", "Records        1, ",
 	} {
 		if code != cli.ExitOK || !strings.Contains(out, want) {
@@ -239,7 +241,7 @@ func TestSnapshotInspect(t *testing.T) {
 		t.Errorf("%d %+v, %v", code, shown, err)
 	}
 	out, _, code = program.Run(t, nil, "snapshot", "verify", path)
-	want := fmt.Sprintf("%s is complete and undamaged: %d bytes, 1 records, 0 locks\n", path, len(whole))
+	want := fmt.Sprintf("%s is complete and undamaged: %d bytes, 1 record, 0 locks\n", path, len(whole))
 	if code != cli.ExitOK || out != want {
 		t.Errorf("%d %q", code, out)
 	}

@@ -58,11 +58,11 @@ for a while.`,
 func describeNode(m *types.Node) string {
 	switch {
 	case m.Voter:
-		return m.ID + " is a member and votes"
+		return m.ID + " joined as a voter"
 	case m.NonVoter:
-		return m.ID + " is a member and stays a non-voter"
+		return m.ID + " joined as a permanent non-voter"
 	default:
-		return m.ID + " is a member; it votes once it has caught up and been healthy for a while"
+		return m.ID + " joined as a non-voter; it will be promoted once it has caught up and stayed healthy for a while"
 	}
 }
 
@@ -78,7 +78,7 @@ works for a member that joined with --non-voter.`,
 		ValidArgsFunction: completeNode(f),
 		RunE: f.AsAdmin(func(ctx context.Context, c *client.Client, args []string) error {
 			promoted, err := c.PromoteNode(ctx, args[0])
-			return f.Print(promoted, err, func() error { return f.Term.Say("%s votes now", promoted.ID) })
+			return f.Print(promoted, err, func() error { return f.Term.Say("%s is now a voter", promoted.ID) })
 		}),
 	}
 }
@@ -98,7 +98,7 @@ func newClusterTransfer(f *cli.AdminFlags) *cobra.Command {
 				transfer.NodeID = args[0]
 			}
 			now, err := c.TransferLeadership(ctx, transfer)
-			return f.Print(now, err, func() error { return f.Term.Say("%s leads now", now.LeaderID) })
+			return f.Print(now, err, func() error { return f.Term.Say("%s is now the leader", now.LeaderID) })
 		}),
 	}
 }
@@ -119,7 +119,7 @@ destinations.`,
 		RunE: f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
 			done, err := c.ReleaseDeliveries(ctx)
 			return f.Print(done, err, func() error {
-				return f.Term.Say("released the deliveries: %s queued", cli.Count(done.QueuedEvents, "event"))
+				return f.Term.Say("resumed webhook deliveries: %s queued", cli.Count(done.QueuedEvents, "event"))
 			})
 		}),
 	}
@@ -175,7 +175,7 @@ member.`,
 	cmd.Flags().BoolVar(&r.yes, "yes", false, "skip the confirmation prompt")
 	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
 		if len(f.Addresses()) > 1 {
-			return cli.UsageErrorf("--server must name one server: the node that leaves")
+			return cli.UsageErrorf("--server must be a single address, that of the node to remove")
 		}
 		view, err := c.Cluster(ctx)
 		if err != nil {
@@ -210,9 +210,9 @@ func (r *removeFlags) showPlan(plan *types.RemovedNode) error {
 	switch {
 	case plan.Safe:
 	case plan.Voters > 0:
-		text += " (this is refused without --force)"
+		text += " (this removal requires --force)"
 	default:
-		text += " (this is refused)"
+		text += " (this removal is not allowed)"
 	}
 	return r.Term.Print(plan, func() error { return r.Term.Say("%s", text) })
 }
@@ -224,13 +224,13 @@ func (r *removeFlags) checkAllowed(plan *types.RemovedNode) error {
 	case plan.Safe:
 		return nil
 	case plan.Voters == 0:
-		next = "let another node join first"
+		next = "add another node first"
 	case !r.force:
-		next = "start the others first, or use: syllecta cluster remove " + plan.NodeID + " --force"
+		next = "start the other voters first, or run: syllecta cluster remove " + plan.NodeID + " --force"
 	default:
 		return nil
 	}
-	return cli.Fail(cli.ExitConflict, fmt.Errorf("%s is not removed: %s; %s", plan.NodeID, plan.Consequence, next))
+	return cli.Fail(cli.ExitConflict, fmt.Errorf("%s was not removed: %s; %s", plan.NodeID, plan.Consequence, next))
 }
 
 // confirm shows the consequences, and asks the user to type the node's name.
@@ -239,10 +239,10 @@ func (r *removeFlags) confirm(ctx context.Context, plan *types.RemovedNode) erro
 		return nil
 	}
 	return r.Term.ConfirmByName(ctx, plan.NodeID, cli.Question{
-		Stakes: "removing " + plan.NodeID + " is for good",
-		Prompt: fmt.Sprintf("%s\nIts id is never used again. Type %s to remove it: ",
+		Stakes: "removing " + plan.NodeID + " cannot be undone",
+		Prompt: fmt.Sprintf("%s\nIts ID cannot be reused. Type %s to remove it: ",
 			cli.Printable(plan.Consequence), cli.Printable(plan.NodeID)),
-		Unchanged: plan.NodeID + " is not removed",
+		Unchanged: plan.NodeID + " was not removed",
 	})
 }
 

@@ -88,6 +88,9 @@ func clusterText(t *cli.Terminal, v *types.Cluster, notes ...string) string {
 	for _, note := range append(clusterNotes(v), notes...) {
 		out += t.Paint(text.FgYellow, "note: ") + cli.Printable(note) + "\n"
 	}
+	if v.LeaderID == "" || v.HealthyVoters < v.Voters {
+		out += "To diagnose the problem, run: syllecta doctor\n"
+	}
 	return out
 }
 
@@ -235,13 +238,13 @@ func describeCluster(v *types.Cluster) (words string, colour text.Color) {
 	healthy := fmt.Sprintf("%d of %s healthy", v.HealthyVoters, cli.Count(v.Voters, "voter"))
 	switch tolerance := v.FailureTolerance; {
 	case v.Voters == 0:
-		return v.NodeID + " is in no cluster; its /readyz says why", text.FgRed
+		return v.NodeID + " is not a member of a cluster; see its /readyz for the reason", text.FgRed
 	case v.LeaderID == "":
 		return leaderless(v, needed), text.FgRed
 	case tolerance < 0:
-		return fmt.Sprintf("%s, %d are needed: nothing is acknowledged", healthy, needed), text.FgRed
+		return fmt.Sprintf("%s, %d are needed: writes cannot be committed", healthy, needed), text.FgRed
 	case tolerance == 0 && v.Voters == 1:
-		return healthy + ": it must not fail", text.FgYellow
+		return healthy + ": no fault tolerance", text.FgYellow
 	case tolerance == 0:
 		return healthy + ": no other may fail", text.FgYellow
 	case tolerance == 1:
@@ -292,11 +295,11 @@ func clusterNotes(v *types.Cluster) (all []string) {
 		all = append(all, "the nodes encrypt gossip with different keys: "+list)
 	}
 	if v.StateDiffersFrom != "" {
-		all = append(all, fmt.Sprintf("the states of %s and %s differ, one is damaged: start the other voters, whose majority "+
-			"tells which", v.NodeID, v.StateDiffersFrom))
+		all = append(all, fmt.Sprintf("the data on %s and %s differs, so one copy is damaged; "+
+			"start the other voters so that a majority can identify it", v.NodeID, v.StateDiffersFrom))
 	}
 	if v.StateBlind {
-		all = append(all, "too few voters respond to compare their states: a damaged one would not be stopped")
+		all = append(all, "too few voters are reachable to compare their data, so a node with damaged data would not be stopped")
 	}
 	if v.DeliveriesHeld {
 		all = append(all, DescribeHold(v.QueuedEvents))
@@ -307,10 +310,10 @@ func clusterNotes(v *types.Cluster) (all []string) {
 			continue
 		}
 		if m.Strained && m.Reachable {
-			all = append(all, m.ID+" gets too little processor time: its elections are slower until it gets enough")
+			all = append(all, m.ID+" is short of CPU time; its elections are slower until it recovers")
 		}
 		if off := millis(m.ClockOffsetMs).Abs(); off > maxClockOffset {
-			all = append(all, fmt.Sprintf("the clock of %s is off by %s: check how it is synchronised",
+			all = append(all, fmt.Sprintf("the clock of %s is off by %s: check its time synchronization (NTP)",
 				m.ID, offset(m.ClockOffsetMs)))
 		}
 	}
@@ -329,7 +332,7 @@ func NodeTasks(v *types.Cluster) (all []string) {
 
 // DescribeHold says that deliveries are held, and how to release them.
 func DescribeHold(queued int) string {
-	return fmt.Sprintf("webhook deliveries are held, %s queued: release them with: syllecta cluster release-deliveries",
+	return fmt.Sprintf("webhook deliveries are held, %s queued; to resume them, run: syllecta cluster release-deliveries",
 		cli.Count(queued, "event"))
 }
 

@@ -73,18 +73,19 @@ func TestClusterVerbs(t *testing.T) {
 		code     int
 	}{
 		{"join 10.0.0.4:4100", []string{`POST /v1/admin/nodes {"raftAddr":"10.0.0.4:4100"}`},
-			"node4 is a member; it votes once it has caught up and been healthy for a while", "", cli.ExitOK},
+			"node4 joined as a non-voter; it will be promoted once it has caught up and stayed healthy for a while", "", cli.ExitOK},
 		{"join 10.0.0.4:4100 --non-voter --json",
 			[]string{`POST /v1/admin/nodes {"raftAddr":"10.0.0.4:4100","nonVoter":true}`}, neverSeen, "", cli.ExitOK},
-		{"promote node4", []string{"POST /v1/admin/nodes/node4/promote"}, "node4 votes now", "", cli.ExitOK},
+		{"promote node4", []string{"POST /v1/admin/nodes/node4/promote"}, "node4 is now a voter", "", cli.ExitOK},
 		{"promote a/b --json", []string{"POST /v1/admin/nodes/a%2Fb/promote"}, memberJSON("a/b"), "", cli.ExitOK},
 		{"promote slow", []string{"POST /v1/admin/nodes/slow/promote"}, "",
-			"it cannot be (not_caught_up); follow it with: syllecta cluster status --watch", cli.ExitConflict},
+			"it cannot be (not_caught_up); watch its progress with: syllecta cluster status --watch", cli.ExitConflict},
 		{"promote nobody", []string{"POST /v1/admin/nodes/nobody/promote"}, "",
 			"it cannot be (unknown_node); list the members with: syllecta cluster status", cli.ExitNotFound},
-		{"transfer", []string{"POST /v1/admin/leader {}"}, "node2 leads now", "", cli.ExitOK},
+		{"transfer", []string{"POST /v1/admin/leader {}"}, "node2 is now the leader", "", cli.ExitOK},
 		{"transfer node2 --json", []string{`POST /v1/admin/leader {"nodeId":"node2"}`}, `{"leaderId":"node2"}`, "", cli.ExitOK},
-		{"release-deliveries", []string{"POST /v1/admin/deliveries/release"}, "released the deliveries: 7 events queued", "", cli.ExitOK},
+		{"release-deliveries", []string{"POST /v1/admin/deliveries/release"}, "resumed webhook deliveries: 7 events queued", "",
+			cli.ExitOK},
 		{"release-deliveries --json", []string{"POST /v1/admin/deliveries/release"}, `{"ok":true,"queuedEvents":7}`, "", cli.ExitOK},
 
 		{"remove node3 --yes", []string{plan3, "DELETE /v1/admin/nodes/node3"}, "node3 was removed", "", cli.ExitOK},
@@ -94,26 +95,26 @@ func TestClusterVerbs(t *testing.T) {
 			"without node3 there are 2 voters, 2 of them healthy: 0 more may fail", "", cli.ExitOK},
 		{"remove node3 --dry-run --force --json", []string{plan3 + "&force=true"}, safePlan, "", cli.ExitOK},
 		{"remove node2 --dry-run", []string{"DELETE /v1/admin/nodes/node2?dryRun=true"},
-			"without node2 nothing is acknowledged (this is refused without --force)", "", cli.ExitOK},
+			"without node2 nothing is acknowledged (this removal requires --force)", "", cli.ExitOK},
 		{"remove node1 --dry-run", []string{"DELETE /v1/admin/nodes/node1?dryRun=true"},
-			"without node1 there is no cluster (this is refused)", "", cli.ExitOK},
+			"without node1 there is no cluster (this removal is not allowed)", "", cli.ExitOK},
 		{"remove node3", []string{plan3}, "",
-			"removing node3 is for good: without a terminal to confirm it, add --yes", cli.ExitUsage},
+			"removing node3 cannot be undone; there is no terminal for the confirmation prompt, so add --yes to confirm", cli.ExitUsage},
 		{"remove node2 --yes", []string{"DELETE /v1/admin/nodes/node2?dryRun=true"}, "",
-			"node2 is not removed: without node2 nothing is acknowledged; start the others first, or use: " +
+			"node2 was not removed: without node2 nothing is acknowledged; start the other voters first, or run: " +
 				"syllecta cluster remove node2 --force", cli.ExitConflict},
 		{"remove node2 --yes --force", []string{"DELETE /v1/admin/nodes/node2?dryRun=true&force=true",
 			"DELETE /v1/admin/nodes/node2?force=true"}, "node2 was removed", "", cli.ExitOK},
 		{"remove node1 --yes --force", []string{"DELETE /v1/admin/nodes/node1?dryRun=true&force=true"}, "",
-			"node1 is not removed: without node1 there is no cluster; let another node join first", cli.ExitConflict},
+			"node1 was not removed: without node1 there is no cluster; add another node first", cli.ExitConflict},
 		{"remove gone --yes", []string{"DELETE /v1/admin/nodes/gone?dryRun=true"}, "",
 			"it cannot be (retired_node)", cli.ExitConflict},
 		{"remove race --yes", []string{"DELETE /v1/admin/nodes/race?dryRun=true", "DELETE /v1/admin/nodes/race"}, "",
-			"it cannot be (quorum_at_risk); start the others first; to see what --force would mean: " +
+			"it cannot be (quorum_at_risk); start the other voters first, or preview the effect of --force with: " +
 				"syllecta cluster remove NODE --dry-run", cli.ExitConflict},
 		{"leave --yes", []string{view, plan3, "DELETE /v1/admin/nodes/node3"}, "node3 was removed", "", cli.ExitOK},
 		{"leave", []string{view, plan3}, "",
-			"removing node3 is for good: without a terminal to confirm it, add --yes", cli.ExitUsage},
+			"removing node3 cannot be undone; there is no terminal for the confirmation prompt, so add --yes to confirm", cli.ExitUsage},
 	} {
 		t.Run(c.args, func(t *testing.T) {
 			t.Parallel()
@@ -226,10 +227,11 @@ node4   -         not yet  never seen    -     -        -     -        -      - 
 node5   follower  never    behind        7     1204     4000  12ms     -2.5s  5.0 GB (25%)  0.2.0    10.0.0.1:4100
 no?de6  follower  yes      healthy       7     1204     0     12ms     +3ms   5.0 GB (25%)  0.1.0    10.0.0.1:4100
 
-1 of 3 voters healthy, 2 are needed: nothing is acknowledged
+1 of 3 voters healthy, 2 are needed: writes cannot be committed
 cluster blue (c1) as node1 sees it: led by node2 in term 7, feature level 2
 note: the nodes run different versions: 0.1.0 on no?de6; 0.2.0 on node1, node2, node3, node5
-note: the clock of node5 is off by -2.5s: check how it is synchronised
+note: the clock of node5 is off by -2.5s: check its time synchronization (NTP)
+To diagnose the problem, run: syllecta doctor
 `, "?", "\uFFFD")[1:]
 	if got != want {
 		t.Errorf("got\n%s\nwant\n%s", got, want)
@@ -264,13 +266,13 @@ func TestClusterInWords(t *testing.T) {
 		"3 of 3 voters healthy: 1 more node may fail":                           viewJSON("node1", "3 3 1", three...),
 		"5 of 5 voters healthy: 2 more nodes may fail":                          viewJSON("node1", "5 5 2", three...),
 		"2 of 3 voters healthy: no other may fail":                              viewJSON("node1", "3 2 0", three...),
-		"1 of 1 voter healthy: it must not fail":                                viewJSON("node1", "1 1 0", three[0]),
+		"1 of 1 voter healthy: no fault tolerance":                              viewJSON("node1", "1 1 0", three[0]),
 		"no leader: 1 of 3 voters responds, 2 are needed":                       viewJSON("", "3 0 -2", one...),
 		"no leader: 3 of 3 voters respond, 2 are needed; one should be elected": viewJSON("", "3 0 -2", three...),
 		"no leader: 0 of 1 voter respond, 1 is needed":                          viewJSON("", "1 0 -1", neverSeen),
-		"node1 is in no cluster; its /readyz says why":                          viewJSON("", "0 0 0"),
+		"node1 is not a member of a cluster; see its /readyz for the reason":    viewJSON("", "0 0 0"),
 		"cluster blue (c1) as node1 sees it: no leader in term 7, feature":      viewJSON("", "3 0 -2", one...),
-		"note: webhook deliveries are held, 2 events queued: release them with: syllecta cluster release-deliveries\n": strings.Replace(
+		"note: webhook deliveries are held, 2 events queued; to resume them, run: syllecta cluster release-deliveries\n": strings.Replace(
 			viewJSON("node1", "3 3 1", three...), `"deliveriesHeld":false,"queuedEvents":0`, `"deliveriesHeld":true,"queuedEvents":2`, 1),
 		"note: the nodes encrypt gossip with different keys: none on node1; ab on node2\n": viewJSON("node1", "3 3 1",
 			memberJSON("node1"), memberJSON("node2", `"gossipKey":""`, `"gossipKey":"ab"`)),

@@ -81,8 +81,8 @@ type note struct {
 
 var noBackups = note{
 	Code:   "no_backups",
-	Text:   "The cluster makes no scheduled backups: no node has backup_dir or backup_url",
-	Action: "read how to set them up with: syllecta manual tasks/backup.md",
+	Text:   "Scheduled backups are not configured: no node sets backup_dir or backup_url",
+	Action: "to set them up, see: syllecta manual tasks/backup.md",
 }
 
 // The codes of the doctor's own checks.
@@ -202,10 +202,10 @@ func bestProbe(probes []probe) *probe {
 
 // diagnoseWithoutView explains why none of the probed servers has returned the status of the cluster.
 func diagnoseWithoutView(probes []probe) *diagnosis {
-	d := &diagnosis{Summary: "No node responds.", exit: cli.ExitUnreachable}
+	d := &diagnosis{Summary: "No node is reachable.", exit: cli.ExitUnreachable}
 	d.addProbes(probes, &types.Cluster{})
 	if d.has(codeTokenRefused) {
-		d.Summary = "The cluster refuses the admin token."
+		d.Summary = "The cluster rejected the admin token."
 		d.exit = cli.ExitNotAuthorised
 	} else if slices.ContainsFunc(probes, func(p probe) bool { return p.isBusy() }) {
 		d.Summary = "No node serves requests from this machine."
@@ -287,7 +287,7 @@ func (d *diagnosis) readWarnings(ctx context.Context, c *client.Client) error {
 		d.WarningList = *aboutNodes
 		d.Warnings = append(d.Warnings, types.Warning{
 			Code: codeNoConnection, Severity: "warning", Text: "The tenants were not checked: " + leaderErr.Error(),
-			Action: "run syllecta doctor on a machine that reaches the leader",
+			Action: "run syllecta doctor on a machine that can reach the leader",
 		})
 		return nil
 	}
@@ -324,8 +324,8 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 		case cli.ExitCode(p.viewErr) == cli.ExitNotAuthorised:
 			w.Code = codeTokenRefused
 			w.Text = " does not know this admin token"
-			w.Action = "compare it with the node's: --admin-token-file, SYLLECTA_ADMIN_TOKEN or SYLLECTA_ADMIN_TOKEN_FILE\n" +
-				"a node that cannot load a new token keeps the old one, and its log says why"
+			w.Action = "compare the node's token with the one in --admin-token-file, SYLLECTA_ADMIN_TOKEN or SYLLECTA_ADMIN_TOKEN_FILE\n" +
+				"a node that cannot load a new token keeps the old one and logs the reason"
 		case p.isBusy():
 			w.Code = codeNotReady
 			w.Text = " rejects requests: " + p.viewErr.Error()
@@ -333,7 +333,7 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 		case p.viewErr != nil, p.readyErr != nil && !explainedByNoLeader:
 			w.Code = codeNotReady
 			w.Text = " is not ready: " + cmp.Or(p.readyErr, p.viewErr).Error()
-			w.Action = "read its log"
+			w.Action = "check the node's log"
 		default:
 			continue
 		}
@@ -346,7 +346,7 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 func (d *diagnosis) summarise(v *types.Cluster) string {
 	health, _ := describeCluster(v)
 	if v.LeaderID == "" || v.FailureTolerance < 0 {
-		return v.ClusterName + " does not work; " + health + "."
+		return v.ClusterName + " is unavailable; " + health + "."
 	}
 	ledFor := types.Roughly(time.Since(v.LeaderSince.Time))
 	return fmt.Sprintf("%s %s. %s has led for %s.", d.verdict(v), health, v.LeaderID, ledFor)
@@ -356,7 +356,7 @@ func (d *diagnosis) summarise(v *types.Cluster) string {
 // no errors other than node_down.
 func (d *diagnosis) verdict(v *types.Cluster) string {
 	if d.isFull(v) {
-		return v.ClusterName + " refuses new claims and webhooks."
+		return v.ClusterName + " is rejecting new claims and webhooks."
 	}
 	for _, w := range d.Warnings {
 		if w.Severity == "error" && w.Code != "node_down" {
@@ -393,7 +393,7 @@ func sentence(w types.Warning) string {
 		w.Text = w.Tenant + ": " + w.Text
 	}
 	if w.SourceID != "" && w.Code != "source_refusing" && w.Code != "source_unmatched" && w.Code != "source_dropping" {
-		w.Text += ". " + cli.Count(w.Count, "event") + words.Form(w.Count, " waits", " wait")
+		w.Text += ". " + cli.Count(w.Count, "event") + words.Form(w.Count, " is waiting", " are waiting")
 	}
 	if !strings.HasSuffix(w.Text, "?") {
 		w.Text += "."
@@ -423,9 +423,9 @@ func diagnosisText(t *cli.Terminal, d *diagnosis) string {
 
 	passed := len(d.Passed)
 	if len(d.Warnings) == 0 {
-		fmt.Fprintf(&b, "All %d checks are fine.\n", passed)
+		fmt.Fprintf(&b, "All %d checks passed.\n", passed)
 	} else if passed > 0 {
-		b.WriteString(cli.Count(passed, "other check") + words.Form(passed, " is", " are") + " fine.\n")
+		b.WriteString(cli.Count(passed, "other check") + " passed.\n")
 	}
 	return b.String()
 }

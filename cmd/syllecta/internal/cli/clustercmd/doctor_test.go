@@ -48,18 +48,18 @@ func TestDoctor(t *testing.T) {
 		exit   int
 		want   string
 	}{
-		{node(ready, fine), cli.ExitOK, "\n\nAll 4 checks are fine.\n"},
+		{node(ready, fine), cli.ExitOK, "\n\nAll 4 checks passed.\n"},
 		{node(ready, `{"warnings":[{"severity":"error","tenant":"shop","sourceId":"src_1","count":31,"text":"adyen/eu fails","action":"a\nb"}]}`),
-			cli.ExitFailure, "✕ shop: adyen/eu fails. 31 events wait.\n    a\n    b\n3 other checks are fine.\n"},
+			cli.ExitFailure, "✕ shop: adyen/eu fails. 31 events are waiting.\n    a\n    b\n3 other checks passed.\n"},
 		{node(closed, fine), cli.ExitFailure, "✕ n2 responds to the other nodes, but not to this machine"},
 		{node(closed, `{"warnings":[{"code":"node_down","severity":"error","target":"n2","text":"n2 is down","action":"a"}]}`),
-			cli.ExitFailure, "✕ n2 is down.\n    a\n3 other checks are fine.\n"},
+			cli.ExitFailure, "✕ n2 is down.\n    a\n3 other checks passed.\n"},
 		{node(closed, fine), cli.ExitFailure, "is a load balancer, followers must forward: set --public-url"},
 		{node(closed, ""), cli.ExitFailure, "! The tenants were not checked"},
 		{node(behind, fine), cli.ExitFailure, "✕ n2 is not ready: it lacks entries."},
 		{closed + "," + node(ready, fine), cli.ExitFailure, "prod works. 3 of 3 voters healthy"},
-		{closed, cli.ExitUnreachable, "check that the node runs"},
-		{strings.Replace(behind, "http", "https", 1), cli.ExitUnreachable, "name it with http://"},
+		{closed, cli.ExitUnreachable, "check that the node is running"},
+		{strings.Replace(behind, "http", "https", 1), cli.ExitUnreachable, "use an http:// URL"},
 		{busy, cli.ExitUnreachable, "No node serves requests from this machine."},
 		{busy + "," + node(ready, fine), cli.ExitFailure, "syllecta manual emergencies/requests-failing.md"},
 		{refusing, cli.ExitNotAuthorised, "does not know this admin token"},
@@ -89,9 +89,10 @@ func TestDoctorBeginsWithWhatFails(t *testing.T) {
 		return fmt.Sprintf(`{"code":%q,"severity":"error","target":%q,"text":"%[2]s has %[1]s"}`, code, target)
 	}
 	for warnings, want := range map[string]string{
-		failing("disk_low", "n1"):                                                             "prod refuses new claims and webhooks. 3 of 3",
-		failing("disk_low", "n2") + "," + failing("memory_low", "n3"):                         "prod refuses new claims and webhooks.",
-		failing("node_down", "n2") + "," + failing("disk_low", "n3"):                          "prod refuses new claims and webhooks.",
+		failing("disk_low",
+			"n1"): "prod is rejecting new claims and webhooks. 3 of 3",
+		failing("disk_low", "n2") + "," + failing("memory_low", "n3"):                         "prod is rejecting new claims and webhooks.",
+		failing("node_down", "n2") + "," + failing("disk_low", "n3"):                          "prod is rejecting new claims and webhooks.",
 		failing("disk_low", "n2"):                                                             "n2 has disk_low. 3 of 3",
 		failing("node_down", "n2") + "," + failing("kek_missing", "n3"):                       "n3 has kek_missing.",
 		`{"code":"plan_nearly_used","severity":"error","tenant":"shop","text":"all is used"}`: "shop: all is used.",
@@ -131,9 +132,9 @@ func TestDoctorAddsChecksThatAnOlderLeaderLacks(t *testing.T) {
 
 func TestDoctorNotesThatThereAreNoBackups(t *testing.T) {
 	t.Parallel()
-	const fine = "All 3 checks are fine.\n"
-	const noted = "\n\nNote: The cluster makes no scheduled backups: no node has backup_dir or backup_url.\n" +
-		"    read how to set them up with: syllecta manual tasks/backup.md\n" + fine
+	const fine = "All 3 checks passed.\n"
+	const noted = "\n\nNote: Scheduled backups are not configured: no node sets backup_dir or backup_url.\n" +
+		"    to set them up, see: syllecta manual tasks/backup.md\n" + fine
 	for name, c := range map[string]struct{ nodes, text, json string }{
 		"none":             {`{"reachable":true,"schedulesBackups":false}`, noted, `"notes":[{"code":"no_backups",`},
 		"some":             {`{"reachable":true,"schedulesBackups":true}`, "\n\n" + fine, `"notes":[]`},

@@ -32,7 +32,7 @@ The command exits with 0 (ready) or 1 (not ready), so you can use it as a contai
 	cmd.Flags().DurationVar(&wait, "wait", 0, "maximum `time` to wait, such as 30s; by default, the command checks once")
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
 		if wait < 0 {
-			return cli.UsageErrorf("--wait: %s is not allowed; it must be a time such as 30s", wait)
+			return cli.UsageErrorf("--wait: %s is negative; use a duration such as 30s", wait)
 		}
 		return awaitReady(f, cmd.Context(), wait)
 	})

@@ -41,7 +41,7 @@ func TestReady(t *testing.T) {
 		{hung + " --wait 50ms", cli.ExitFailure, "gave up after 50ms"},
 		{"http://127.0.0.1:1", cli.ExitFailure, "cannot reach 127.0.0.1:1"},
 		{ready + ",", cli.ExitUsage, `"" is not allowed`},
-		{ready + " --wait -1s", cli.ExitUsage, "--wait: -1s is not allowed"},
+		{ready + " --wait -1s", cli.ExitUsage, "--wait: -1s is negative"},
 	} {
 		out, errText, exit := program.Run(t, nil, strings.Fields("ready --server "+c.args)...)
 		if exit != c.exit || strings.Count(out+errText, c.once) != 1 {

@@ -110,7 +110,8 @@ func (d *clusterDir) checkReplaceable(pair keyPair, old *x509.Certificate) error
 			continue
 		}
 		if old == nil || !service.SignedBy(old, d.CAs()) {
-			return fmt.Errorf("%s is damaged or of another CA; move it away; a node keeps its own certificate of another CA",
+			return fmt.Errorf("%s is damaged or was issued by another CA; "+
+				"move it out of the directory (a certificate from another CA that is installed on a node is kept)",
 				d.Path(file))
 		}
 	}
@@ -196,7 +197,7 @@ func (d *clusterDir) NextCA(create bool) ([]byte, error) {
 		return cert, err
 	}
 	if !create {
-		return nil, cli.UsageErrorf("%s has begun no rotation of the CA; first run: syllecta cluster rotate ca", d.dir)
+		return nil, cli.UsageErrorf("no CA rotation has been started in %s; first run: syllecta cluster rotate ca", d.dir)
 	}
 	_, made, err := newIssuer(d.clusterName, time.Now())
 	if err != nil {

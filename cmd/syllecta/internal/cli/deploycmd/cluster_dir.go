@@ -151,7 +151,7 @@ func (d *clusterDir) checkSecrets() error {
 		_, err = envelope.ParseKEKs(kek)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) { // Bundle reports a missing file
-		return cli.UsageErrorf("%s: %w; restore it from a node or from your safe copy", d.Path(kekFile), err)
+		return cli.UsageErrorf("%s: %w; restore it from a node or from your backup copy", d.Path(kekFile), err)
 	}
 
 	token, err := secretfile.ReadPublic(d.Path(adminTokenFile))
@@ -206,7 +206,7 @@ func (d *clusterDir) ForNewNodes() (settings.Values, error) {
 	ofBundle := slices.Sorted(maps.Keys(machine.SettingsAt("", nil)))
 	for _, key := range slices.Concat(ofBundle, clusterfile.Owned) {
 		if file.Values[key] != nil {
-			return nil, fmt.Errorf("%s must not set %s, which each node gets from its bundle", path, key)
+			return nil, fmt.Errorf("%s must not set %s, because each node's bundle sets it; delete that line", path, key)
 		}
 	}
 	d.shared = file.Values

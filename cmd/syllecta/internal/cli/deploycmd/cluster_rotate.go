@@ -48,10 +48,10 @@ cluster, it performs both steps at once, and every client then needs the new ca.
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
 		secret, known := input.Choice(args[0], secrets...)
 		if !known {
-			return cli.UsageErrorf("%q is not allowed; it must be %s", cli.Shorten(args[0]), settings.OneOf(secrets))
+			return cli.UsageErrorf("unknown secret %q; use %s", cli.Shorten(args[0]), settings.OneOf(secrets))
 		}
 		if finish && secret != "ca" && secret != "kek" {
-			return cli.UsageErrorf("--finish applies only to ca and kek; one command rotates the %s", secret)
+			return cli.UsageErrorf("--finish applies only to ca and kek; the %s is rotated in a single step", secret)
 		}
 		if err := refuseConnectionFlags(cmd); err != nil {
 			return err

@@ -102,11 +102,11 @@ terminal. With --json, every run that changes something includes such a link in 
 
 func refuseFlagsOfTheOtherForm(cmd *cobra.Command, namesMachines bool) error {
 	if !namesMachines && cmd.Flags().Changed("followers") {
-		return cli.UsageErrorf("--followers needs machines; otherwise set followers in %s", clusterfile.Name)
+		return cli.UsageErrorf("--followers requires host arguments; without them, set followers in %s", clusterfile.Name)
 	}
 	for _, name := range []string{"overwrite", "remove", "replace"} {
 		if namesMachines && cmd.Flags().Changed(name) {
-			return cli.UsageErrorf("--%s applies %s; leave out the machines", name, clusterfile.Name)
+			return cli.UsageErrorf("--%s cannot be combined with host arguments; omit them to use the nodes in %s", name, clusterfile.Name)
 		}
 	}
 	return nil
@@ -114,7 +114,7 @@ func refuseFlagsOfTheOtherForm(cmd *cobra.Command, namesMachines bool) error {
 
 // readPackage reads a Debian package from a regular file or a pipe.
 func readPackage(path string) ([]byte, error) {
-	unsuitable := fmt.Errorf("%s is not a file of at most %d MiB", path, maxPackageBytes>>20)
+	unsuitable := fmt.Errorf("%s must be a file of at most %d MiB", path, maxPackageBytes>>20)
 	if info, err := os.Stat(path); err == nil {
 		isFileOrPipe := info.Mode().IsRegular() || input.IsPipe(info)
 		if !isFileOrPipe || info.Size() > maxPackageBytes {
@@ -210,7 +210,7 @@ func addDirFlag(cmd *cobra.Command, d *clusterDir) {
 
 func refuseConnectionFlags(cmd *cobra.Command) error {
 	if at := slices.IndexFunc(connectionFlags, cmd.Flags().Changed); at >= 0 {
-		return cli.UsageErrorf("--%s does not apply here: name the cluster's directory with --dir", connectionFlags[at])
+		return cli.UsageErrorf("--%s does not apply to this command; specify the cluster's directory with --dir", connectionFlags[at])
 	}
 	return nil
 }
@@ -223,23 +223,23 @@ func (f *bundleFlags) parse(cmd *cobra.Command, args []string) (hosts []*rollout
 	machines := machinesIn(args)
 	switch {
 	case f.followers != "" && !slices.Contains(followerModes, f.followers):
-		return nil, cli.UsageErrorf("--followers: %q is not allowed; it must be redirect or forward", cli.Shorten(f.followers))
+		return nil, cli.UsageErrorf("--followers: unknown mode %q; use redirect or forward", cli.Shorten(f.followers))
 	// Without arguments, `cluster up` applies cluster.toml. A script that passes an empty variable as its list of machines
 	// must not start such a run by accident.
 	case len(machines) == 0 && len(args) > 0:
-		return nil, cli.UsageErrorf("the list of machines is empty")
+		return nil, cli.UsageErrorf("the host arguments are empty; specify at least one machine")
 	case len(machines) > maxTLSNodes:
-		return nil, cli.UsageErrorf("%d machines are more than %d", len(machines), maxTLSNodes)
+		return nil, cli.UsageErrorf("too many machines: %d (the limit is %d)", len(machines), maxTLSNodes)
 	}
 
 	for _, text := range machines {
 		n, valid := clusterfile.ParseMachine(text)
 		if !valid {
-			return nil, cli.UsageErrorf("%q is not allowed; a machine is [ID=][USER@]HOST, such as admin@node1 or n1=admin@10.0.0.1; "+
-				"a port of ssh belongs in ~/.ssh/config", cli.Shorten(text))
+			return nil, cli.UsageErrorf("invalid machine %q; use [ID=][USER@]HOST, such as admin@node1 or n1=admin@10.0.0.1, "+
+				"and set any SSH port in ~/.ssh/config", cli.Shorten(text))
 		}
 		if slices.ContainsFunc(hosts, func(other *rollout.Host) bool { return strings.EqualFold(other.Address, n.Address) }) {
-			return nil, cli.UsageErrorf("%s is named twice", n.Address)
+			return nil, cli.UsageErrorf("%s is listed twice", n.Address)
 		}
 		hosts = append(hosts, &rollout.Host{ID: n.ID, Login: n.Login, Address: n.Address})
 	}
@@ -268,15 +268,15 @@ type writtenBundle struct {
 func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host, bootstrap bool) error {
 	d := &f.dir
 	if f.renew && len(d.CAs()) == 0 {
-		return cli.UsageErrorf("--renew: %s has no CA; name the cluster's directory with --dir", d.dir)
+		return cli.UsageErrorf("--renew: %s has no CA; specify the cluster's directory with --dir", d.dir)
 	}
 	for _, h := range hosts {
 		h.ID = cmp.Or(h.ID, rollout.DefaultID(h.Address))
 		h.At = machine.AddressesOf(h.Address)
 	}
 	if others := d.Others(hosts); len(hosts) == 1 && len(others) > 0 && !bootstrap {
-		return cli.UsageErrorf("name the other machines, too, so that the node finds them; %s has certificates for the node ids %s, "+
-			"which may include removed nodes", d.dir, strings.Join(others, ", "))
+		return cli.UsageErrorf("list all of the cluster's machines, so that this node can find its peers; "+
+			"%s has certificates for the node IDs %s, which may include removed nodes", d.dir, strings.Join(others, ", "))
 	}
 	if err := d.prepareForBundles(hosts, bootstrap); err != nil {
 		return err
@@ -293,12 +293,12 @@ func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host, boots
 	}
 	if len(founders) == 0 || slices.ContainsFunc(founders, isAbsent) {
 		t.Note("these bundles need an existing cluster, because " + d.dir +
-			" was not made for them; to rebuild a cluster that has lost all its data, add --bootstrap; " +
+			" was not created for these machines; to rebuild a cluster that has lost all its data, add --bootstrap; " +
 			"for an unrelated cluster, choose another --dir")
 	}
 
 	var written []writtenBundle
-	table := t.NewTable("NODE", "BUNDLE", "ON AN EMPTY MACHINE, IT")
+	table := t.NewTable("NODE", "BUNDLE", "ON AN EMPTY MACHINE")
 	for _, h := range hosts {
 		w := writtenBundle{h.ID, d.Path(h.ID + ".tar"), slices.Contains(founders, h.ID)}
 		bundle, err := d.Bundle(rollout.Order{Host: h, Hosts: hosts, Founders: founders, Followers: f.followers, Renew: f.renew})
@@ -316,8 +316,8 @@ func (f *bundleFlags) writeBundles(t *cli.Terminal, hosts []*rollout.Host, boots
 		table.AppendRow(cli.Row(w.Node, w.File, role))
 	}
 	return t.Print(map[string]any{"bundles": written}, func() error {
-		advice := "\nEach bundle has secrets. On its machine, run: sudo syllecta install BUNDLE\n" +
-			"Keep ca.key in your team's secret store. No bundle has it, and you need it to renew certificates and to add nodes.\n"
+		advice := "\nEach bundle contains secrets. Copy it to its machine, and run there: sudo syllecta install BUNDLE\n" +
+			"Keep ca.key in your team's secret store. It is not in any bundle, and you need it to renew certificates and to add nodes.\n"
 		return errors.Join(t.PrintTable(table), t.PrintText(advice))
 	})
 }

@@ -75,7 +75,8 @@ func TestBundlesForADirectoryOfTLSInit(t *testing.T) {
 	if err := os.Rename(filepath.Join(other, "a-http.pem"), filepath.Join(dir, "a-http.pem")); err != nil {
 		t.Fatal(err)
 	}
-	if _, errText, _ := program.Run(t, nil, "bundle", "--dir", dir, "--renew", "a", "b"); !strings.Contains(errText, "of another CA") {
+	if _, errText, _ := program.Run(t, nil, "bundle", "--dir", dir, "--renew", "a",
+		"b"); !strings.Contains(errText, "issued by another CA") {
 		t.Errorf("the operator's own certificate: got %q", errText)
 	}
 }
@@ -83,24 +84,24 @@ func TestBundlesForADirectoryOfTLSInit(t *testing.T) {
 func TestMachinesThatAreRefused(t *testing.T) {
 	t.Parallel()
 	for args, want := range map[string]string{
-		"bundle -- -oProxyCommand=x":    "is not allowed",
-		"bundle -- -l@a":                "is not allowed",
-		"bundle a;b":                    "is not allowed",
-		"bundle $(id)@a":                "is not allowed",
-		"bundle ../a=b":                 "is not allowed",
+		"bundle -- -oProxyCommand=x":    "invalid machine",
+		"bundle -- -l@a":                "invalid machine",
+		"bundle a;b":                    "invalid machine",
+		"bundle $(id)@a":                "invalid machine",
+		"bundle ../a=b":                 "invalid machine",
 		"bundle admin@a:2222":           "~/.ssh/config",
-		"bundle a admin@A":              "named twice",
-		"bundle n=a N=b":                "is taken",
-		"bundle ca":                     "is taken",
+		"bundle a admin@A":              "listed twice",
+		"bundle n=a N=b":                "reserved or already in use",
+		"bundle ca":                     "reserved or already in use",
 		"bundle a b c d e f g h i j":    "at most 9",
 		"bundle --followers proxy a":    "redirect or forward",
 		"bundle --renew a":              "has no CA",
 		"bundle --server a a":           "does not apply",
 		"up --package tls.go a.invalid": "not a Debian package",
 		"up":                            "cluster.toml does not exist",
-		"up --remove a a.invalid":       "leave out the machines",
-		"up --followers forward":        "needs machines",
-		"rotate password":               "it must be admin-token, ca, gossip-key or kek",
+		"up --remove a a.invalid":       "--remove cannot be combined with host arguments",
+		"up --followers forward":        "requires host arguments",
+		"rotate password":               "use admin-token, ca, gossip-key or kek",
 		"rotate admin-token --finish":   "applies only to ca and kek",
 	} {
 		dir := t.TempDir()
@@ -120,7 +121,7 @@ func TestBundlesFromAListWithCRLF(t *testing.T) {
 			t.Errorf("%q: got the founders %q, want a and b; %s", list, got, errText)
 		}
 	}
-	if _, errText, _ := program.Run(t, nil, "up", "--dir", t.TempDir(), "\r"); !strings.Contains(errText, "list of machines is empty") {
+	if _, errText, _ := program.Run(t, nil, "up", "--dir", t.TempDir(), "\r"); !strings.Contains(errText, "host arguments are empty") {
 		t.Errorf("an empty list: got %q", errText)
 	}
 }
@@ -215,7 +216,7 @@ func TestRenewInAFreshCheckoutSurveysTheMachines(t *testing.T) {
 
 	_, errText, _ := program.Run(t, nil, "up", "--dir", dir, "--renew")
 
-	if want := "a.invalid: ssh has failed"; !strings.Contains(errText, want) {
+	if want := "a.invalid: ssh failed"; !strings.Contains(errText, want) {
 		t.Errorf("got %q, want %q", errText, want)
 	}
 }

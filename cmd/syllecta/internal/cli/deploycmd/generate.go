@@ -74,7 +74,7 @@ func sourceDate(seconds string) (time.Time, error) {
 	if seconds != "" {
 		s, err := strconv.ParseInt(seconds, 10, 64)
 		if err != nil || s < 0 {
-			return time.Time{}, cli.UsageErrorf("SOURCE_DATE_EPOCH: %q is not allowed; it must be a number of seconds since 1970",
+			return time.Time{}, cli.UsageErrorf("SOURCE_DATE_EPOCH: invalid value %q; use a Unix timestamp in seconds",
 				cli.Shorten(seconds))
 		}
 		return time.Unix(s, 0).UTC(), nil

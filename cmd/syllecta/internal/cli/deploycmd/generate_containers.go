@@ -42,7 +42,7 @@ func newGenerateKubernetes(t *cli.Terminal, r Release) *cobra.Command {
 			return manifests, cli.InRange("replicas", *replicas, len(kubernetesPods), maxTLSNodes)
 		}
 		if !podPattern.MatchString(*survivor) {
-			return "", cli.UsageErrorf("--recover: %q is not allowed; it must be a pod such as syllecta-0", cli.Shorten(*survivor))
+			return "", cli.UsageErrorf("--recover: invalid pod name %q; use a name such as syllecta-0", cli.Shorten(*survivor))
 		}
 		return strings.ReplaceAll(r.RecoverPod, "POD_NAME", *survivor), nil
 	})
@@ -54,7 +54,7 @@ func printsWithImage(t *cli.Terminal, r Release, cmd *cobra.Command, text func()
 	image := cmd.Flags().String("image", localImage+":"+r.Version, "`name` of the container image")
 	cmd.RunE = cli.Verb(func(*cobra.Command, []string) error {
 		if !imagePattern.MatchString(*image) {
-			return cli.UsageErrorf("--image: %q is not allowed; it must be a name such as images.example.net/syllecta:0.11.0",
+			return cli.UsageErrorf("--image: invalid image name %q; use a name such as images.example.net/syllecta:0.11.0",
 				cli.Shorten(*image))
 		}
 		file, err := text()

@@ -58,7 +58,7 @@ func installBundle(ctx context.Context, t *cli.Terminal, path string) error {
 	}
 	bundle, err := machine.ReadBundle(in)
 	if err != nil {
-		return cli.UsageErrorf("%s is not a bundle of \"syllecta cluster bundle\": %w", path, err)
+		return cli.UsageErrorf("%s is not a valid bundle from \"syllecta cluster bundle\": %w", path, err)
 	}
 
 	if os.Geteuid() != 0 {
@@ -71,7 +71,7 @@ func installBundle(ctx context.Context, t *cli.Terminal, path string) error {
 
 	return t.Print(node, func() error {
 		for _, file := range node.Kept {
-			t.Note(file + " differs from the bundle's file, and stays as it is")
+			t.Note(file + " differs from the file in the bundle, and was left unchanged")
 		}
 		outcome := "Nothing was changed for"
 		if node.Changed {

@@ -75,7 +75,7 @@ every node; no restart is required.`,
 			return err
 		}
 		if kept {
-			fmt.Fprintf(t.Err, "%s has the key that tls init made, and keeps it\n", cli.Printable(out))
+			fmt.Fprintf(t.Err, "%s already contains the key created by tls init, and was left unchanged\n", cli.Printable(out))
 		}
 		ids := keks.IDs()
 		return t.Print(madeKEK{File: out, Current: ids[0], Keys: ids, Kept: kept}, func() error { return printKEKs(t, out, ids) })
@@ -108,8 +108,8 @@ func writeKEK(path string) (*envelope.KEKs, error) {
 	out := &newFiles{dir: filepath.Dir(path)}
 	err := out.write(filepath.Base(path), []byte(line+"\n"))
 	if errors.Is(err, fs.ErrExist) {
-		return nil, cli.Fail(cli.ExitConflict, fmt.Errorf("%s exists and was not changed, because the data that its "+
-			"keys encrypt would be lost; add a new key with --add", path))
+		return nil, cli.Fail(cli.ExitConflict, fmt.Errorf("%s already exists and was not changed, "+
+			"because the data encrypted with its keys would be lost; add a new key with --add", path))
 	}
 	if err != nil {
 		return nil, errors.Join(err, out.remove())
@@ -121,7 +121,7 @@ func writeKEK(path string) (*envelope.KEKs, error) {
 func addKEK(path string) (*envelope.KEKs, error) {
 	old, err := cluster.ReadSecretFile(path)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, cli.UsageErrorf("--add: %s does not exist; leave out --add to create it", path)
+		return nil, cli.UsageErrorf("--add: %s does not exist; omit --add to create it", path)
 	}
 	if err != nil {
 		return nil, err
@@ -131,8 +131,8 @@ func addKEK(path string) (*envelope.KEKs, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(keks.IDs()) == envelope.MaxKEKs {
-		return nil, cli.UsageErrorf("%s: it has %d keys, the most that are allowed; remove those that "+
-			"encrypt nothing any more", path, envelope.MaxKEKs)
+		return nil, cli.UsageErrorf("%s already contains the maximum of %d keys; remove the keys that are no longer in use",
+			path, envelope.MaxKEKs)
 	}
 	_, line := envelope.NewKEK()
 	if err := replaceSecretFile(path, line+"\n"+string(old)); err != nil {
@@ -157,8 +157,8 @@ func printKEKs(t *cli.Terminal, path string, ids []string) error {
 	if err := printKeyUses(t, ids); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(t.Out, "\nCopy %s to every node as its --kek-file. Only the user of the node may read it (mode 0600).\n"+
-		"Keep another copy, apart from the backups: without it, the encrypted data is lost.\n", cli.Printable(path))
+	_, err := fmt.Fprintf(t.Out, "\nCopy %s to every node as its --kek-file. Make it readable only by the node's user (mode 0600).\n"+
+		"Keep another copy, separate from your backups: without it, the encrypted data is lost.\n", cli.Printable(path))
 	return err
 }
 
@@ -197,8 +197,8 @@ func rewrapDataKeys(ctx context.Context, c *client.Client) (*types.RewrappedKeys
 			return nil, err
 		}
 		if part.Remaining > 0 && part.Rewrapped == 0 {
-			return nil, cli.Fail(cli.ExitUnreachable, fmt.Errorf("%d data keys remain, because others are "+
-				"changing them; try again", part.Remaining))
+			return nil, cli.Fail(cli.ExitUnreachable, fmt.Errorf("%d data keys were not re-encrypted because of concurrent "+
+				"changes; try again", part.Remaining))
 		}
 		done += part.Rewrapped
 		if part.Remaining == 0 {
@@ -214,10 +214,10 @@ func reportRewrapped(f *cli.AdminFlags, all *types.RewrappedKeys) error {
 		return err
 	}
 	for _, id := range all.UncheckedNodes {
-		fmt.Fprintln(f.Term.Err, cli.Printable(id+" was not checked; it can take no webhooks unless its --kek-file has "+all.KEK))
+		fmt.Fprintln(f.Term.Err, cli.Printable(id+" was not checked; it cannot accept webhooks unless its --kek-file contains "+all.KEK))
 	}
 	if n := int64(len(all.Unreadable)) + all.MoreUnreadable; n > 0 {
-		return fmt.Errorf("%d data keys cannot be decrypted: add the missing key-encryption keys to the leader's file", n)
+		return fmt.Errorf("%d data keys cannot be decrypted: add the missing key-encryption keys to the leader's --kek-file", n)
 	}
 	return nil
 }

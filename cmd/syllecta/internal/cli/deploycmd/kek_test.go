@@ -33,7 +33,7 @@ func TestKEKGenerateAfterTLSInit(t *testing.T) {
 	for dir, want := range map[string]int{fresh: cli.ExitOK, own: cli.ExitConflict, rotated: cli.ExitConflict} {
 		before := clitest.ReadFiles(t, dir)[kekFile]
 		_, errText, code := program.Run(t, nil, "kek", "generate", "--out", dir+"/kek")
-		if code != want || strings.Contains(errText, "keeps it") != (want == cli.ExitOK) {
+		if code != want || strings.Contains(errText, "was left unchanged") != (want == cli.ExitOK) {
 			t.Errorf("exit code %d, want %d: %s", code, want, errText)
 		}
 		if clitest.ReadFiles(t, dir)[kekFile] != before {
@@ -101,11 +101,11 @@ func TestKEKGenerateRefuses(t *testing.T) {
 		code int
 		want string
 	}{
-		{[]string{"--out", path("there")}, cli.ExitConflict, "there exists and was not changed"},
+		{[]string{"--out", path("there")}, cli.ExitConflict, "there already exists and was not changed"},
 		{[]string{"--out", path("absent"), "--add"}, cli.ExitUsage, "--add: " + path("absent") + " does not exist"},
-		{[]string{"--out", path("full"), "--add"}, cli.ExitUsage, "it has 8 keys, the most that are allowed"},
+		{[]string{"--out", path("full"), "--add"}, cli.ExitUsage, "already contains the maximum of 8 keys"},
 		{[]string{"--out", path("open"), "--add"}, cli.ExitFailure, "can be read by others (mode 0660)"},
-		{[]string{"--out", path("broken"), "--add"}, cli.ExitFailure, "broken: line 2: the key of kek_1 is not in base64"},
+		{[]string{"--out", path("broken"), "--add"}, cli.ExitFailure, "broken: line 2: the key kek_1 is not valid base64"},
 		{[]string{"--out", path("none/kek")}, cli.ExitFailure, "no such file or directory"},
 		{[]string{"--out", dir}, cli.ExitConflict, "exists"},
 		{[]string{"kek"}, cli.ExitUsage, "unknown command"},
@@ -143,7 +143,7 @@ func TestKEKRewrap(t *testing.T) {
 			"0 data keys re-encrypted with kek_1\nTENANT  CANNOT BE DECRYPTED\nshop    lacks kek_0\n",
 			"5 data keys cannot be decrypted", cli.ExitFailure},
 		"no progress": {`{"kek":"kek_1","rewrapped":0,"remaining":3,"unreadable":[]}`, nil,
-			"", "3 data keys remain", cli.ExitUnreachable},
+			"", "3 data keys were not re-encrypted", cli.ExitUnreachable},
 		"no key": {`{"title":"No key","status":503,"detail":"no key","code":"no_kek","retryAfterMs":60000}`, nil, "", "no key (no_kek)", cli.ExitUnreachable},
 	} {
 		api := clitest.NewAdminAPI(t, map[string]string{request: c.answer})

@@ -154,24 +154,24 @@ func printTLS(t *cli.Terminal, made madeTLS) error {
 	if !slices.ContainsFunc(made.Nodes, func(n madeTLSNode) bool { return !n.Kept }) {
 		return t.PrintText("All certificates are in " + cli.Printable(made.Dir) + " already. Nothing was changed.\n")
 	}
-	what := "Made certificates, signed by the CA that was there"
+	what := "Made certificates, signed by the existing CA"
 	if made.NewCA {
 		what = "Made a CA, a gossip key and certificates"
 	}
-	fmt.Fprintf(t.Out, "%s, in %s.\nCopy its files to each machine; only the user of the node may read them (mode 0600):\n\n",
+	fmt.Fprintf(t.Out, "%s, in %s.\nCopy each node's files to its machine, and make them readable only by the node's user (mode 0600):\n\n",
 		what, cli.Printable(made.Dir))
-	w := t.NewTable("MACHINE OF", "FILES", "EXPIRES")
+	w := t.NewTable("NODE", "FILES", "EXPIRES")
 	for _, n := range made.Nodes {
 		w.AppendRow(cli.Row(n.Node, strings.Join(n.Files, " "), n.Expires.Format(time.DateOnly)))
 	}
 	if err := t.PrintTable(w); err != nil {
 		return err
 	}
-	fmt.Fprintf(t.Out, "\n%s stays here, or better on a machine outside the cluster: anybody who has it can add nodes.\n\n",
+	fmt.Fprintf(t.Out, "\nDo not copy %s to the nodes. Preferably, keep it outside the cluster: anybody who has it can add nodes.\n\n",
 		caKeyFile)
 	if made.NewCA {
-		fmt.Fprintf(t.Out, "Give every node of a new cluster also --admin-token-file %s --kek-file %s, and keep a copy of %[2]s.\n"+
-			"A cluster that has data must keep the %[2]s that it has.\n\n", adminTokenFile, kekFile)
+		fmt.Fprintf(t.Out, "For a new cluster, also start every node with --admin-token-file %s --kek-file %s, and keep a copy of %[2]s.\n"+
+			"A cluster that already has data must keep its existing %[2]s.\n\n", adminTokenFile, kekFile)
 	}
 	for _, n := range made.Nodes {
 		fmt.Fprintf(t.Out, "Settings of %s:\n  %s\n", n.Node, settings.CommandLine(n.Settings))
@@ -249,7 +249,7 @@ type gossipStep func(keys []string) ([]string, error)
 
 func addGossipKey(keys []string) ([]string, error) {
 	if len(keys) == cluster.MaxGossipKeys {
-		return nil, cli.UsageErrorf("the file has %d keys, the most that are allowed; remove the old ones with --prune",
+		return nil, cli.UsageErrorf("the file already contains the maximum of %d keys; remove the old ones with --prune",
 			len(keys))
 	}
 	return slices.Insert(keys, 1, rollout.NewGossipKey()), nil

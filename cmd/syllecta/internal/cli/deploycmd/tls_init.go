@@ -86,21 +86,21 @@ type madeTLSNode struct {
 // parse parses the nodes and checks all arguments.
 func (o *tlsOptions) parse(args []string) error {
 	if !settings.IsName(o.clusterName) {
-		return cli.UsageErrorf("--cluster-name: %q is not allowed; it must be 1 to 63 letters, digits, dots, dashes or "+
-			"underscores, a letter or digit first", cli.Shorten(o.clusterName))
+		return cli.UsageErrorf("--cluster-name: invalid name %q; use 1 to 63 letters, digits, dots, dashes or underscores, "+
+			"starting with a letter or digit", cli.Shorten(o.clusterName))
 	}
 	if err := cli.InRange("days", o.days, 1, maxCertDays); err != nil {
 		return err
 	}
 	if len(args) > maxTLSNodes {
-		return cli.UsageErrorf("%d nodes are more than %d", len(args), maxTLSNodes)
+		return cli.UsageErrorf("too many nodes: %d (the limit is %d)", len(args), maxTLSNodes)
 	}
 	if len(o.newIDs) > 0 && !o.kubernetes {
-		return cli.UsageErrorf("--id needs --kubernetes; elsewhere, name the node by its new id")
+		return cli.UsageErrorf("--id requires --kubernetes; outside Kubernetes, specify the new ID as NODE=ADDRESS")
 	}
 	if _, err := os.Stat(filepath.Join(o.dir, caCertFile)); err != nil && (o.update || len(o.newIDs) > 0) {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("%w; nothing was changed, because a new CA would not fit the cluster: "+
-			"name the cluster's directory with --dir", err))
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("%w; nothing was changed, because the existing cluster would not trust a new CA; "+
+			"specify the cluster's directory with --dir", err))
 	}
 
 	for _, arg := range args {
@@ -109,7 +109,7 @@ func (o *tlsOptions) parse(args []string) error {
 		isInvalid := func(address string) bool { return !clusterfile.IsHost(address) }
 		validAddresses := list != "" && len(n.addresses) <= maxNodeAddresses && !slices.ContainsFunc(n.addresses, isInvalid)
 		if !settings.IsName(id) || !validAddresses {
-			return cli.UsageErrorf("%q is not allowed; it must be a node's id, = and 1 to %d IP addresses or DNS names without "+
+			return cli.UsageErrorf("invalid node %q; use NODE=ADDRESS[,ADDRESS…] with 1 to %d IP addresses or DNS names without "+
 				"ports, such as n1=10.0.0.1,n1.example.net", cli.Shorten(arg), maxNodeAddresses)
 		}
 		if o.kubernetes {
@@ -184,7 +184,7 @@ func (o *tlsOptions) refuseExisting() error {
 	for _, n := range o.nodes {
 		for _, name := range n.ownFiles() {
 			if taken[name] {
-				return cli.UsageErrorf("node %q: its file %s would have the name of another file; choose another id", n.id, name)
+				return cli.UsageErrorf("node %q: its file name %s conflicts with another file; choose a different ID", n.id, name)
 			}
 			taken[name] = true
 			path := filepath.Join(o.dir, name)
@@ -195,8 +195,8 @@ func (o *tlsOptions) refuseExisting() error {
 			if err != nil {
 				return err
 			}
-			return cli.Fail(cli.ExitConflict, fmt.Errorf("%s exists and was not changed; "+
-				"move it away to create new certificates for node %q", path, n.id))
+			return cli.Fail(cli.ExitConflict, fmt.Errorf("%s already exists and was not changed; "+
+				"move it out of the directory to create new certificates for node %q", path, n.id))
 		}
 	}
 	return nil
@@ -238,8 +238,8 @@ func (o *tlsOptions) authority(out *newFiles, now time.Time) (ca *issuer, made b
 		gossipErr := out.write(gossipKeyFile, []byte(rollout.NewGossipKey()+"\n"))
 		return ca, true, errors.Join(err, certErr, gossipErr)
 	default:
-		return nil, false, fmt.Errorf("%s has only a part of the CA and gossip key, without %s; restore that, or use "+
-			"another directory", o.dir, strings.Join(missing, " and "))
+		return nil, false, fmt.Errorf("%s is incomplete: missing %s; restore the missing files, or use another directory",
+			o.dir, strings.Join(missing, " and "))
 	}
 }
 
@@ -276,13 +276,15 @@ func (o *tlsOptions) checkKept(ca *issuer, n tlsNode) (time.Time, error) {
 			return time.Time{}, err
 		}
 		if pair.Leaf.CheckSignatureFrom(ca.cert) != nil {
-			return time.Time{}, fmt.Errorf("%s is of another CA; restore that CA, or move the files of node %q away", files[0], n.id)
+			return time.Time{}, fmt.Errorf("%s was issued by another CA; "+
+				"restore that CA, or move the files of node %q out of the directory", files[0], n.id)
 		}
 		certs = append(certs, pair.Leaf)
 	}
 	for _, address := range n.addresses {
 		if certs[1].VerifyHostname(address) != nil {
-			return time.Time{}, fmt.Errorf("the certificate of node %q lacks %s; move its four files away to create new ones",
+			return time.Time{}, fmt.Errorf("the certificate of node %q is not valid for %s; "+
+				"move the node's four files out of the directory to create new ones",
 				n.id, address)
 		}
 	}
@@ -413,10 +415,11 @@ func readIssuer(certFile, keyFile, clusterName string) (*issuer, error) {
 	}
 	key, ok := pair.PrivateKey.(*ecdsa.PrivateKey)
 	if !ok || !pair.Leaf.IsCA {
-		return nil, fmt.Errorf("%s is not a CA of syllecta tls init", certFile)
+		return nil, fmt.Errorf("%s is not a CA created by syllecta tls init", certFile)
 	}
 	if got := pair.Leaf.Subject.CommonName; got != caName(clusterName) {
-		return nil, cli.UsageErrorf("%s is %q, not the CA of cluster %q: give that cluster's name with --cluster-name, or use another --dir",
+		return nil, cli.UsageErrorf("%s contains %q, not the CA of cluster %q; "+
+			"specify the matching name with --cluster-name, or use another --dir",
 			certFile, cli.Printable(got), clusterName)
 	}
 	return &issuer{cert: pair.Leaf, key: key}, nil

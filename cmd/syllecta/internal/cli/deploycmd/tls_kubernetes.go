@@ -79,7 +79,7 @@ func readSecretState(dir string) (secretState, error) {
 			continue
 		}
 		if state.Pods[name], err = readPod(dir, name); err != nil {
-			return state, fmt.Errorf("%w; to get new certificates for %s, move its four files away", err, name)
+			return state, fmt.Errorf("%w; to get new certificates for %s, move its four files out of the directory", err, name)
 		}
 	}
 	return state, nil
@@ -125,13 +125,13 @@ func (o *tlsOptions) choosePods(known map[string]podState) error {
 		n := &o.nodes[i]
 		n.memberID = cmp.Or(o.newIDs[n.id], pods[n.id].ID, n.id)
 		if other, taken := podOf[n.memberID]; taken {
-			return cli.UsageErrorf("%s and %s would both have the id %s; nothing was changed", other, n.id, n.memberID)
+			return cli.UsageErrorf("%s and %s would both have the ID %s; nothing was changed", other, n.id, n.memberID)
 		}
 		podOf[n.memberID] = n.id
 	}
 	for name, id := range o.newIDs {
 		if podOf[id] != name || !settings.IsName(id) {
-			return cli.UsageErrorf("--id: %q is not allowed; it must be a pod of %s, = and a node's id, such as syllecta-2=syllecta-2b",
+			return cli.UsageErrorf("--id: invalid value %q; use POD=ID with a pod from %s, such as syllecta-2=syllecta-2b",
 				cli.Shorten(name+"="+id), o.dir)
 		}
 	}
@@ -147,8 +147,9 @@ func (o *tlsOptions) makeForKubernetes() (made madeTLS, state secretState, err e
 	// generate a new CA and a new key-encryption key for it. The resulting Secret would have the saved type, so Kubernetes
 	// would accept it, and the running cluster would lose its own CA and key.
 	if _, err := os.Stat(filepath.Join(o.dir, caCertFile)); err != nil && state.Type != "" {
-		return made, state, cli.Fail(cli.ExitConflict, fmt.Errorf("%w; nothing was changed, because %s is that of a cluster "+
-			"with a CA: restore its files, or use another directory for a new cluster", err, secretStateFile))
+		return made, state, cli.Fail(cli.ExitConflict, fmt.Errorf("%w; nothing was changed, "+
+			"because %s belongs to a cluster that already has a CA; restore that cluster's files, "+
+			"or use another directory for a new cluster", err, secretStateFile))
 	}
 
 	if err := o.choosePods(state.Pods); err != nil {
@@ -222,11 +223,11 @@ func printKubernetesSecret(t *cli.Terminal, o *tlsOptions) error {
 			// another type, and Kubernetes would refuse to update the Secret.
 			return err
 		}
-		fmt.Fprintf(t.Err, "The ids and names of the pods are not saved for a renewal: %s\n", cli.Printable(err.Error()))
+		fmt.Fprintf(t.Err, "Could not save the pods' IDs and addresses for later renewals: %s\n", cli.Printable(err.Error()))
 	}
 	if made.NewCA {
-		fmt.Fprintf(t.Err, "Made the secrets of a new cluster in %s. Keep that directory: the Secret does not have %s.\n"+
-			"If kubectl refuses the Secret, a cluster exists already: leave its Secret there, and use its directory.\n",
+		fmt.Fprintf(t.Err, "Created the secrets for a new cluster in %s. Keep that directory: the Secret does not contain %s.\n"+
+			"If kubectl rejects the Secret, a cluster already exists: keep its Secret, and use that cluster's directory instead.\n",
 			cli.Printable(made.Dir), caKeyFile)
 	}
 	return t.PrintText(secret.String())

@@ -93,12 +93,12 @@ func TestKubernetesRefusesBadInput(t *testing.T) {
 	dir := t.TempDir()
 	before := secretOf(t, dir)
 	for command, want := range map[string]string{
-		"tls init --dir DIR --kubernetes --id syllecta-7=x":          "it must be a pod of",
-		"tls init --dir DIR --kubernetes --id syllecta-2=":           "is not allowed",
-		"tls init --dir DIR --kubernetes --id syllecta-2=a/b":        "is not allowed",
-		"tls init --dir DIR --kubernetes --id syllecta-2=syllecta-1": "would both have the id",
-		"tls init --dir DIR --id n1=x n1=h":                          "--id needs --kubernetes",
-		"generate kubernetes --recover=":                             "it must be a pod",
+		"tls init --dir DIR --kubernetes --id syllecta-7=x":          "use POD=ID with a pod from",
+		"tls init --dir DIR --kubernetes --id syllecta-2=":           "invalid value",
+		"tls init --dir DIR --kubernetes --id syllecta-2=a/b":        "invalid value",
+		"tls init --dir DIR --kubernetes --id syllecta-2=syllecta-1": "would both have the ID",
+		"tls init --dir DIR --id n1=x n1=h":                          "--id requires --kubernetes",
+		"generate kubernetes --recover=":                             "invalid pod name",
 		"generate kubernetes --replicas 2":                           "--replicas",
 	} {
 		out, errText, code := program.Run(t, nil, strings.Fields(strings.Replace(command, "DIR", dir, 1))...)

@@ -165,29 +165,30 @@ func TestTLSInitRefuses(t *testing.T) {
 		want string
 	}{
 		{dir, nil, cli.ExitUsage, "tls init needs a node"},
-		{dir, []string{"n2=10.0.0.2", "n1=10.0.0.1"}, cli.ExitConflict, "n1.pem exists and was not changed"},
-		{dir, []string{"n2=10.0.0.2", "n2=10.0.0.3"}, cli.ExitUsage, `node "n2": its file n2.pem would have the name of`},
-		{dir, []string{"n2=h", "n2-http=h"}, cli.ExitUsage, `node "n2-http": its file n2-http.pem`},
-		{dir, []string{"--if-missing", "n2=h", "n1=10.0.0.9"}, cli.ExitFailure, `node "n1" lacks 10.0.0.9`},
-		{tlsWithout(t, "n1.key"), []string{"--if-missing", "n1=h"}, cli.ExitConflict, "n1.pem exists and was not changed"},
-		{tlsWithout(t, caCertFile, caKeyFile, gossipKeyFile), []string{"--if-missing", "n1=h"}, cli.ExitFailure, "n1.pem is of another CA"},
+		{dir, []string{"n2=10.0.0.2", "n1=10.0.0.1"}, cli.ExitConflict, "n1.pem already exists and was not changed"},
+		{dir, []string{"n2=10.0.0.2", "n2=10.0.0.3"}, cli.ExitUsage, `node "n2": its file name n2.pem conflicts with`},
+		{dir, []string{"n2=h", "n2-http=h"}, cli.ExitUsage, `node "n2-http": its file name n2-http.pem`},
+		{dir, []string{"--if-missing", "n2=h", "n1=10.0.0.9"}, cli.ExitFailure, `node "n1" is not valid for 10.0.0.9`},
+		{tlsWithout(t, "n1.key"), []string{"--if-missing", "n1=h"}, cli.ExitConflict, "n1.pem already exists and was not changed"},
+		{tlsWithout(t, caCertFile, caKeyFile, gossipKeyFile), []string{"--if-missing",
+			"n1=h"}, cli.ExitFailure, "n1.pem was issued by another CA"},
 		{tlsWithout(t, kekFile), []string{"--kubernetes", "n1=h"}, cli.ExitFailure, "the Secret needs the cluster's kek"},
-		{dir, []string{"ca=h"}, cli.ExitUsage, `node "ca": its file ca.pem`},
-		{dir, []string{"gossip=h"}, cli.ExitUsage, `node "gossip": its file gossip.key`},
-		{dir, []string{"n2"}, cli.ExitUsage, `"n2" is not allowed`},
-		{dir, []string{"n2="}, cli.ExitUsage, `"n2=" is not allowed`},
-		{dir, []string{"n2=h,"}, cli.ExitUsage, "is not allowed"},
+		{dir, []string{"ca=h"}, cli.ExitUsage, `node "ca": its file name ca.pem`},
+		{dir, []string{"gossip=h"}, cli.ExitUsage, `node "gossip": its file name gossip.key`},
+		{dir, []string{"n2"}, cli.ExitUsage, `invalid node "n2"`},
+		{dir, []string{"n2="}, cli.ExitUsage, `invalid node "n2="`},
+		{dir, []string{"n2=h,"}, cli.ExitUsage, "invalid node"},
 		{dir, []string{"n2=10.0.0.2:4100"}, cli.ExitUsage, "without ports"},
-		{dir, []string{"n2=fe80::1%eth0"}, cli.ExitUsage, "is not allowed"},
-		{dir, []string{"n2=*.example.net"}, cli.ExitUsage, "is not allowed"},
-		{dir, []string{"../n2=h"}, cli.ExitUsage, "is not allowed"},
-		{dir, []string{"n2=h" + strings.Repeat(",h", maxNodeAddresses)}, cli.ExitUsage, "is not allowed"},
-		{dir, slices.Repeat([]string{"n2=h"}, maxTLSNodes+1), cli.ExitUsage, "more than 64"},
-		{dir, []string{"--days=0", "n2=h"}, cli.ExitUsage, "--days: 0 is not allowed"},
-		{dir, []string{"--days=3651", "n2=h"}, cli.ExitUsage, "--days: 3651 is not allowed"},
-		{dir, []string{"--cluster-name=a b", "n2=h"}, cli.ExitUsage, `--cluster-name: "a b" is not allowed`},
-		{dir, []string{"--cluster-name=shop", "n2=h"}, cli.ExitUsage, `is "syllecta CA", not the CA of cluster "shop"`},
-		{partial, []string{"n2=h"}, cli.ExitFailure, "without " + filepath.Join(partial, caKeyFile)},
+		{dir, []string{"n2=fe80::1%eth0"}, cli.ExitUsage, "invalid node"},
+		{dir, []string{"n2=*.example.net"}, cli.ExitUsage, "invalid node"},
+		{dir, []string{"../n2=h"}, cli.ExitUsage, "invalid node"},
+		{dir, []string{"n2=h" + strings.Repeat(",h", maxNodeAddresses)}, cli.ExitUsage, "invalid node"},
+		{dir, slices.Repeat([]string{"n2=h"}, maxTLSNodes+1), cli.ExitUsage, "the limit is 64"},
+		{dir, []string{"--days=0", "n2=h"}, cli.ExitUsage, "--days: invalid value 0"},
+		{dir, []string{"--days=3651", "n2=h"}, cli.ExitUsage, "--days: invalid value 3651"},
+		{dir, []string{"--cluster-name=a b", "n2=h"}, cli.ExitUsage, `--cluster-name: invalid name "a b"`},
+		{dir, []string{"--cluster-name=shop", "n2=h"}, cli.ExitUsage, `contains "syllecta CA", not the CA of cluster "shop"`},
+		{partial, []string{"n2=h"}, cli.ExitFailure, "missing " + filepath.Join(partial, caKeyFile)},
 		{t.TempDir(), []string{"--cluster-name=shop.", "n1=h"}, cli.ExitFailure,
 			`a certificate cannot contain the names of "n1"`},
 	} {
@@ -230,7 +231,7 @@ func TestTLSShow(t *testing.T) {
 		t.Errorf("exit code %d, %s", code, out)
 	}
 	_, errText, code := program.Run(t, nil, "tls", "show", filepath.Join(dir, "n1.key"))
-	if code != cli.ExitFailure || !strings.Contains(errText, `holds a "PRIVATE KEY" where certificates are expected`) {
+	if code != cli.ExitFailure || !strings.Contains(errText, `of type "PRIVATE KEY", but must contain only certificates`) {
 		t.Errorf("exit code %d, %s", code, errText)
 	}
 	old := showCertificate(clitest.ReadCert(t, dir, "n1.pem"), time.Now().AddDate(9, 0, 0))

@@ -37,8 +37,8 @@ func newEvents(t *cli.Terminal) *cobra.Command {
   queued           waiting for the next delivery attempt
   processed        delivered successfully
   delivery_failed  a dead letter: every attempt in the retry schedule failed
-  held             over the plan's limit, or the source or destination is disabled
-  ignored          not delivered: no destination, a suspended tenant, or ignored by an operator
+  held             over the plan's limit, a disabled source or destination, or a suspended tenant
+  ignored          not delivered: no destination, arrived during a suspension, or ignored by hand
   cached           a duplicate, which was not delivered again
 
 The --status filter accepts two more values. "--status payload_mismatch" selects events that had a
@@ -95,7 +95,7 @@ func (f *eventFilter) addTo(cmd *cobra.Command, allowed []string) {
 func (f *eventFilter) check(cmd *cobra.Command, allowed []string) error {
 	f.status = types.EventStatus(f.status)
 	if cmd.Flags().Changed("status") && !slices.Contains(allowed, f.status) {
-		return cli.UsageErrorf("--status: %q is not allowed; it must be %s", cli.Shorten(f.status), words.OneOf(allowed))
+		return cli.UsageErrorf("--status: invalid value %q; it must be %s", cli.Shorten(f.status), words.OneOf(allowed))
 	}
 
 	now := time.Now().UTC().Truncate(time.Millisecond)
@@ -244,7 +244,7 @@ func printEvents(t *cli.Terminal, found *types.EventPage) error {
 	if err := printCounts(t, found.Counts); err != nil || found.NextCursor == "" {
 		return err
 	}
-	_, err := fmt.Fprintf(t.Err, "note: there are more; go on with --cursor %s\n", cli.Printable(found.NextCursor))
+	_, err := fmt.Fprintf(t.Err, "note: there are more events; continue with --cursor %s\n", cli.Printable(found.NextCursor))
 	return err
 }
 
@@ -316,7 +316,7 @@ func printAttempts(t *cli.Terminal, attempts []types.EventAttempt) error {
 		w.AppendRow(cli.Row(strconv.FormatInt(a.Number, 10), a.At.String(), strconv.FormatInt(a.LatencyMs, 10),
 			status, a.Error, a.Replay))
 		if a.Answer != "" {
-			fmt.Fprintf(&answers, "\nThe destination's answer to attempt %d:\n", a.Number)
+			fmt.Fprintf(&answers, "\nThe destination's response to attempt %d:\n", a.Number)
 			for line := range strings.Lines(a.Answer) {
 				line = strings.ReplaceAll(line, "\t", "  ")
 				line = strings.TrimRight(line, "\r\n")
@@ -379,16 +379,16 @@ func payloadText(e *types.Event) string {
 			next = "replay the event."
 		}
 		parts = append(parts,
-			"No destination takes this event. Change the --event-types, --filter or --callback-url of one, then "+next)
+			"No destination matches this event. Change a destination's --event-types, --filter or --callback-url, then "+next)
 	}
 	if e.Forgotten {
-		parts = append(parts, "The event was forgotten, which lets one resend through.")
+		parts = append(parts, "The event was forgotten, so one resend from the provider is accepted as a new event.")
 	}
 	if e.Resent {
 		parts = append(parts, "This is the resend of a forgotten event, with an Idempotency-Key of its own.")
 	}
 	if e.PayloadMismatch {
-		parts = append(parts, "A duplicate had another payload; this is the first one.")
+		parts = append(parts, "A duplicate had a different payload; this is the first one.")
 	}
 	var headers []string
 	for _, name := range slices.Sorted(maps.Keys(e.Headers)) {
@@ -405,7 +405,7 @@ func payloadText(e *types.Event) string {
 	case e.Headers["Content-Length"] != nil: // only an event without a body has that header
 		parts = append(parts, "The request had no body. The event consists of its headers.")
 	case len(e.Payload) == 0:
-		parts = append(parts, "The payload is not kept any more: see the tenant's payload policy.")
+		parts = append(parts, "The payload is no longer stored; see the tenant's payload policy.")
 	default:
 		parts = append(parts, cli.IndentedJSON(e.Payload))
 	}

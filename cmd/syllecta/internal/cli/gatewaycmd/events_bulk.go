@@ -20,7 +20,7 @@ type bulkFlags struct {
 var filterFlags = []string{"provider", "source", "destination", "type", "status", "from", "to"}
 
 var errNoSelection = cli.UsageErrorf(
-	"name an event, or describe several with --status, --provider, --source, --destination, --type, --from or --to")
+	"specify an event ID, or select events with --status, --provider, --source, --destination, --type, --from or --to")
 
 func (f *bulkFlags) addTo(cmd *cobra.Command, statuses []string) {
 	f.filter.addTo(cmd, statuses)

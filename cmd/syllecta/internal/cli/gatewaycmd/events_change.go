@@ -102,7 +102,7 @@ func (r *changeFlags) sendPages(ctx context.Context, c *client.Client, request t
 		request.Limit = min(limit-sum.Matched, maxEventsLimit)
 		page, err := r.sendPage(ctx, c, request)
 		if request.OldestFirst && slices.Contains(refusalsOfOlderClusters, client.CodeOf(err)) {
-			r.Term.Note("the cluster's feature level is too low for oldest first, so the pages go from new events to old ones")
+			r.Term.Note("the cluster's feature level is too low to replay oldest first, so newer events are replayed first")
 			request.OldestFirst = false
 			continue
 		}
@@ -175,7 +175,7 @@ func (r *changeFlags) summary(sum *types.ReplayedEvents, tense string) string {
 func (r *changeFlags) noteWhy(sum *types.ReplayedEvents, defaultStatus string) {
 	r.Term.Note(sum.Note)
 	if sum.Matched+sum.PassedOver == 0 {
-		r.Term.Note("the filters select no " + strings.TrimSpace(cmp.Or(r.filter.status, defaultStatus)+" event"))
+		r.Term.Note("the filters match no " + strings.TrimSpace(cmp.Or(r.filter.status, defaultStatus)+" event"))
 	}
 }
 

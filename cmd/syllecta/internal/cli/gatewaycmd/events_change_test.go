@@ -26,13 +26,13 @@ func TestEventsAreChangedPageByPage(t *testing.T) {
 	}{
 		{"ignore --destination old --yes", []string{first, last}, ignored + "}" + ignored + `,"cursor":"c"}`, "10002 events were ignored\n", cli.ExitOK},
 		{"ignore --destination old --yes --json", []string{first, last}, ignored + "}" + ignored + `,"cursor":"c"}`, `"matched":10002,"ignored":10002`, cli.ExitOK},
-		{"ignore --destination old", []string{last}, ignored + `,"dryRun":true}`, "2 events would be ignored, and nobody is here to confirm it", cli.ExitUsage},
-		{"ignore --destination old", []string{`{"dryRun":true}`}, ignored + `,"dryRun":true}`, "the filters select no undelivered event", cli.ExitOK},
+		{"ignore --destination old", []string{last}, ignored + `,"dryRun":true}`, "2 events would be ignored; there is no terminal for the confirmation prompt", cli.ExitUsage},
+		{"ignore --destination old", []string{`{"dryRun":true}`}, ignored + `,"dryRun":true}`, "the filters match no undelivered event", cli.ExitOK},
 		{"ignore --destination old --yes", []string{first, "not JSON"}, ignored + "}" + ignored + `,"cursor":"c"}`, "10000 were ignored before the error", cli.ExitFailure},
 		{"ignore --destination old --yes", []string{limited, last}, ignored + "}" + ignored + "}", "2 events were ignored", cli.ExitOK},
 		{"replay --type a --yes", []string{limited}, `replays {"type":"a","limit":10000}`, "rate_limited", cli.ExitQuota},
-		{"ignore --yes", nil, "", "name an event, or describe several", cli.ExitUsage},
-		{"ignore --yes --limit 5", nil, "", "name an event, or describe several", cli.ExitUsage},
+		{"ignore --yes", nil, "", "specify an event ID, or select events", cli.ExitUsage},
+		{"ignore --yes --limit 5", nil, "", "specify an event ID, or select events", cli.ExitUsage},
 		{"ignore --yes --destination=", nil, "", "must not be empty", cli.ExitUsage},
 		{"ignore evt_1 --dry-run", nil, "", "--dry-run cannot be used with the id", cli.ExitUsage},
 		{"replay --type a --yes", []string{first}, `replays {"type":"a","limit":10000}`, "10000 events will be replayed, and there are more", cli.ExitOK},
@@ -41,14 +41,14 @@ func TestEventsAreChangedPageByPage(t *testing.T) {
 		{"replay --type a --yes --all", []string{older, first, last}, `replays {"type":"a","limit":10000,"oldestFirst":true}` +
 			`replays {"type":"a","limit":10000}replays {"type":"a","limit":10000,"cursor":"c"}`, "10002 events", cli.ExitOK},
 		{"replay --to-destination new --yes", []string{first, `{"matched":3,"replayed":2,"passedOver":5,"withoutPayload":4,"filtered":1}`},
-			replayed + "}" + replayed + `,"cursor":"c"}`, "10002 events will be replayed; 4 were skipped: the payload is not kept any more; " +
-				"1 was skipped: not taken by the destination's filters; 1 was with the destination already\n", cli.ExitOK},
+			replayed + "}" + replayed + `,"cursor":"c"}`, "10002 events will be replayed; 4 were skipped: the payload is no longer stored; " +
+				"1 was skipped: excluded by the destination's filters; 1 was already at the destination\n", cli.ExitOK},
 		{"replay --to-destination new --yes", []string{`{"matched":3,"quotaFull":true,"nextCursor":"c"}`}, replayed + "}", "with --cursor c", cli.ExitQuota},
 		{"replay --to-destination new --yes", []string{`{"matched":3,"replayed":1,"quotaFull":true,"nextCursor":"c"}`, last},
 			replayed + "}" + replayed + `,"cursor":"c"}`, "3 events will be replayed\n", cli.ExitOK},
 		{"replay --to-destination new --yes", []string{older, last}, replayed + `}replays {"limit":10000,"toDestination":"new"}`, "2 events", cli.ExitOK},
 		{"replay --destination new --yes", []string{`{}`}, `replays {"destination":"new","limit":10000}`, "use --to-destination new", cli.ExitOK},
-		{"replay --to billing", nil, "", "a destination is named by --to-destination", cli.ExitUsage},
+		{"replay --to billing", nil, "", "to specify a destination, use --to-destination", cli.ExitUsage},
 	} {
 		t.Run(c.args, func(t *testing.T) {
 			t.Parallel()

@@ -46,7 +46,7 @@ The command asks for confirmation unless you pass --yes. If it is interrupted, r
 	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, ids []string) error {
 		switch described := slices.ContainsFunc(filterFlags, cmd.Flags().Changed); {
 		case len(ids) > 0 && described:
-			return cli.UsageErrorf("name events by their ids, or describe them with flags, but not both")
+			return cli.UsageErrorf("event IDs cannot be combined with filter flags")
 		case len(ids) == 0 && !described:
 			return errNoSelection
 		}
@@ -122,7 +122,7 @@ func (r *erasure) confirm(ctx context.Context, plan *types.ErasedEvents) error {
 	return r.Term.Confirm(ctx, cli.Question{
 		Stakes:    plannedErasure(plan, "would"),
 		Prompt:    plannedErasure(plan, "will") + ". This cannot be undone.",
-		Unchanged: "nothing is erased",
+		Unchanged: "nothing was erased",
 	})
 }
 
@@ -140,9 +140,9 @@ func plannedErasure(plan *types.ErasedEvents, tense string) string {
 func (r *erasure) report(sum *types.ErasedEvents) error {
 	return r.Print(sum, nil, func() error {
 		if sum.AlreadyErased > 0 {
-			r.Term.Note(wereCounted(sum.AlreadyErased) + " erased already")
+			r.Term.Note(wereCounted(sum.AlreadyErased) + " already erased")
 		} else if sum.Matched == 0 {
-			r.Term.Note(cmp.Or(sum.Note, "the filters select no event"))
+			r.Term.Note(cmp.Or(sum.Note, "the filters match no event"))
 		}
 		switch {
 		case sum.DryRun:

@@ -35,12 +35,12 @@ func TestEventsErase(t *testing.T) {
 		{"--type a --yes", []string{first, "election", "limited", last}, page + next + next + next, "2002 events were erased", cli.ExitOK},
 		{"--type a --yes", []string{first, "used up"}, page + next, "2000 were erased before the error; run the command again", cli.ExitQuota},
 		{"--type a --yes --json", []string{first, last}, page + next, `"matched":2001,"undelivered":1,"alreadyErased":0,"erased":2002`, cli.ExitOK},
-		{"--type a", []string{last}, plan, "1 was not delivered yet, and nobody is here to confirm it", cli.ExitUsage},
+		{"--type a", []string{last}, plan, "1 was not delivered yet; there is no terminal for the confirmation prompt", cli.ExitUsage},
 		{"--type a --dry-run --yes", []string{`{"matched":3}`}, plan, "3 events would be erased", cli.ExitOK},
-		{"--type a", []string{`{"alreadyErased":2}`}, plan, "2 were erased already", cli.ExitOK},
+		{"--type a", []string{`{"alreadyErased":2}`}, plan, "2 were already erased", cli.ExitOK},
 		{"evt_2 evt_1 evt_2 --yes", []string{last}, `erasures {"eventIds":["evt_1","evt_2"]}`, "2 events were erased", cli.ExitOK},
-		{"--yes", nil, "", "name an event, or describe several", cli.ExitUsage},
-		{"evt_1 --type a --yes", nil, "", "but not both", cli.ExitUsage},
+		{"--yes", nil, "", "specify an event ID, or select events", cli.ExitUsage},
+		{"evt_1 --type a --yes", nil, "", "event IDs cannot be combined with filter flags", cli.ExitUsage},
 		{"--type= --yes", nil, "", "must not be empty", cli.ExitUsage},
 	} {
 		t.Run(c.args, func(t *testing.T) {

@@ -24,7 +24,7 @@ delivered only to this event's destination.`,
 		RunE: f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
 			done, err := c.ForgetEvent(ctx, args[0])
 			return f.Print(done, err, func() error {
-				return f.Term.Say("the next resend of %s is delivered as a new event; now have the provider send it again", args[0])
+				return f.Term.Say("the next resend of %s will be delivered as a new event; now have the provider send it again", args[0])
 			})
 		}),
 	}

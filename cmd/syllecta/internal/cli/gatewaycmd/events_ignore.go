@@ -45,8 +45,8 @@ as a dead letter's: 30 days, unless the plan sets a different period.`,
 		}
 		done, err := c.IgnoreEvent(ctx, args[0])
 		return f.Print(done, err, func() error {
-			return f.Term.Say("the payload of %s will be deleted in 30 days, unless the plan says otherwise; "+
-				"the event is delivered only if you replay it before", args[0])
+			return f.Term.Say("%s was ignored; you can replay it until its payload is deleted, "+
+				"which is in 30 days unless the plan sets a different period", args[0])
 		})
 	})
 	return cmd

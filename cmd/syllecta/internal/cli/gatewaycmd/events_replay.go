@@ -123,7 +123,7 @@ func (r *replayFlags) printReplayed(sum *types.ReplayedEvents) error {
 	})
 	if err == nil && sum.QuotaFull {
 		return cli.Fail(cli.ExitQuota, fmt.Errorf(
-			"the replay has stopped; to go on, repeat the command with --cursor %s", cli.Printable(sum.NextCursor)))
+			"the replay has stopped; to continue, repeat the command with --cursor %s", cli.Printable(sum.NextCursor)))
 	}
 	return err
 }
@@ -136,8 +136,8 @@ func (r *replayFlags) noteSelection(sum *types.ReplayedEvents) {
 	}
 	r.noteWhy(sum, "delivery_failed")
 	if name := r.filter.Destination; name != "" && sum.Matched+sum.PassedOver == 0 {
-		r.Term.Note("--destination selects the events that a destination has; " +
-			"to send it those of others, use --to-destination " + name)
+		r.Term.Note("--destination selects only events that already belong to that destination; " +
+			"to send it other events, use --to-destination " + name)
 	}
 }
 
@@ -148,9 +148,9 @@ func (r *replayFlags) replayedText(sum *types.ReplayedEvents) string {
 		events int64
 		why    string
 	}{
-		{sum.WithoutPayload, "the payload is not kept any more"},
-		{sum.Filtered, "not taken by the destination's filters"},
-		{sum.PassedOver - sum.WithoutPayload - sum.Filtered, "held by their source, or without a payload or a source any more"},
+		{sum.WithoutPayload, "the payload is no longer stored"},
+		{sum.Filtered, "excluded by the destination's filters"},
+		{sum.PassedOver - sum.WithoutPayload - sum.Filtered, "held by their source, or the payload or source was deleted"},
 	} {
 		if skipped.events > 0 {
 			text += fmt.Sprintf("; %s skipped: %s", wereCounted(skipped.events), skipped.why)
@@ -159,7 +159,7 @@ func (r *replayFlags) replayedText(sum *types.ReplayedEvents) string {
 
 	sentToDestination := r.toDestination != "" && !sum.DryRun && !sum.QuotaFull
 	if alreadyThere := sum.Matched - sum.Replayed; sentToDestination && alreadyThere > 0 {
-		text += fmt.Sprintf("; %s with the destination already", wereCounted(alreadyThere))
+		text += fmt.Sprintf("; %s already at the destination", wereCounted(alreadyThere))
 	}
 	return text
 }

@@ -42,14 +42,14 @@ The search reads every payload, so narrow it with --from or other filters to mak
 			return err
 		}
 		if args[0] == "" {
-			return cli.UsageErrorf("the text is empty")
+			return cli.UsageErrorf("the search text must not be empty")
 		}
 		search.PayloadContains = args[0]
 		search.EventFilter = filter.EventFilter
 		search.Status = filter.status
 		found, err := searchEvents(ctx, c, search, limit)
 		if client.CodeOf(err) == cli.CodeNotFound {
-			return fmt.Errorf("%w; a search in payloads needs a server of version 0.6.0 or later", err)
+			return fmt.Errorf("%w; searching payloads requires a server of version 0.6.0 or later", err)
 		}
 		if err == nil && found.Masked && (search.Raw || len(found.Events) == 0) {
 			f.Term.Note("masked values, such as e-mail addresses, were not searched; that needs --raw with the admin token")
@@ -98,7 +98,7 @@ func printFoundEvents(t *cli.Terminal, found *types.FoundEvents) error {
 	}
 	t.Note(searched)
 	if found.WithoutPayload > 0 {
-		t.Note(cli.Count(found.WithoutPayload, "event") + " had no kept payload to search; see the tenant's payload policy")
+		t.Note(cli.Count(found.WithoutPayload, "event") + " had no stored payload to search; see the tenant's payload policy")
 	}
 	if found.Unreadable > 0 {
 		t.Note(cli.Count(found.Unreadable, "payload") + " could not be searched: " + found.Note)
@@ -106,7 +106,7 @@ func printFoundEvents(t *cli.Terminal, found *types.FoundEvents) error {
 		t.Note(found.Note)
 	}
 	if found.NextCursor != "" {
-		t.Note("there may be more before " + found.SearchedBackTo.String() + "; go on with --cursor " + found.NextCursor)
+		t.Note("there may be more before " + found.SearchedBackTo.String() + "; continue with --cursor " + found.NextCursor)
 	}
 	return nil
 }

@@ -22,11 +22,11 @@ func TestEventsSearch(t *testing.T) {
 	}
 	for _, c := range []clitest.Case{
 		{"search a --limit 2", pages, eventTable, "note: searched 9 payloads without masked values\n" +
-			"note: 3 events had no kept payload to search; see the tenant's payload policy\nnote: 1 payload could not be searched: no key\n" +
-			"note: there may be more before 2026-11-29T12:00:01.000Z; go on with --cursor s.1", cli.ExitOK},
+			"note: 3 events had no stored payload to search; see the tenant's payload policy\nnote: 1 payload could not be searched: no key\n" +
+			"note: there may be more before 2026-11-29T12:00:01.000Z; continue with --cursor s.1", cli.ExitOK},
 		{"search ann --raw", []string{raw}, eventTable, "note: masked values, such as e-mail addresses, were not searched; " +
 			"that needs --raw with the admin token\nnote: searched 2 payloads without masked values", cli.ExitOK},
-		{"search old", []string{old}, "", "it cannot be (not_found); a search in payloads needs a server of version 0.6.0 or later", cli.ExitNotFound},
+		{"search old", []string{old}, "", "it cannot be (not_found); searching payloads requires a server of version 0.6.0 or later", cli.ExitNotFound},
 	} {
 		c.Args = "events " + c.Args + " --tenant shop"
 		program.Check(t, c, answers)

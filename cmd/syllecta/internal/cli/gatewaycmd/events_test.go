@@ -76,7 +76,7 @@ func TestEventVerbs(t *testing.T) {
 		{"events list --tenant shop --limit 1", []string{"GET " + shopEvents + "?limit=1"},
 			"EVENT  RECEIVED                  PROVIDER  SOURCE   TYPE            STATUS           ATTEMPTS  DUPLICATES  NEXT ATTEMPT\n" +
 				"evt_2  2026-11-29T12:00:02.000Z  stripe    default  payment.failed  delivery_failed  10        3\n" + countTable,
-			"note: there are more; go on with --cursor AB", cli.ExitOK},
+			"note: there are more events; continue with --cursor AB", cli.ExitOK},
 		{"events list --tenant shop --limit 600", []string{"GET " + shopEvents + "?limit=500",
 			"GET " + shopEvents + "?cursor=AB&limit=500"}, eventTable + countTable, "", cli.ExitOK},
 		{"events list --tenant shop --cursor AB --json", []string{"GET " + shopEvents + "?cursor=AB&limit=50"},
@@ -94,16 +94,16 @@ func TestEventVerbs(t *testing.T) {
 				"\nATTEMPT  AT                        MS     STATUS  ERROR         REPLAY\n" +
 				"9        2026-11-29T12:00:02.000Z  15000          it\uFFFDtimed out\n" +
 				"10       2026-11-29T13:00:02.000Z  7      500                   rpl_1\n" +
-				"\nThe destination's answer to attempt 10:\n  no\n  \uFFFDroom\n" +
+				"\nThe destination's response to attempt 10:\n  no\n  \uFFFDroom\n" +
 				"\nDUPLICATE AT              SOURCE\n2026-11-29T12:00:04.000Z  default\n" +
-				"\nA duplicate had another payload; this is the first one.\n" +
+				"\nA duplicate had a different payload; this is the first one.\n" +
 				"\nA: b\nA: \uFFFD\nUser-Agent: Stripe/1.0\n" +
 				"\n{\n  \"amount\": 12,\n  \"note\": \"\\u001b[31m\uFFFD\",\n  \"list\": []\n}\n", "", cli.ExitOK},
 		{"events show evt_2 --tenant shop --raw --json", []string{"GET " + shopEvents + "/evt_2?raw=true"}, eventShown + "\n", "", cli.ExitOK},
 		{"events show evt_1 --tenant shop", []string{"GET " + shopEvents + "/evt_1"},
 			"EVENT  RECEIVED                  PROVIDER  SOURCE  TYPE  STATUS  ATTEMPTS  DUPLICATES  NEXT ATTEMPT\n" +
 				"evt_1  2026-11-29T12:00:01.000Z  github    ci      push  queued  0         0           2026-11-29T12:00:05.000Z\n" +
-				"\nThe payload is not kept any more: see the tenant's payload policy.\n", "", cli.ExitOK},
+				"\nThe payload is no longer stored; see the tenant's payload policy.\n", "", cli.ExitOK},
 		{"events show evt_9 --tenant shop", []string{"GET " + shopEvents + "/evt_9", "GET " + shopEvents + "?id=evt_9&limit=5"}, "",
 			"it cannot be (not_found); list the events with: syllecta events list --tenant shop", cli.ExitNotFound},
 
@@ -112,32 +112,32 @@ func TestEventVerbs(t *testing.T) {
 			`{"ok":true,"changed":1}` + "\n", "", cli.ExitOK},
 		{"events replay evt_1 --tenant shop", []string{"POST " + shopEvents + "/evt_1/replay"}, "", "it cannot be (conflict)", cli.ExitConflict},
 		{"events ignore evt_2 --tenant shop", []string{"POST " + shopEvents + "/evt_2/ignore"},
-			"the payload of evt_2 will be deleted in 30 days, unless the plan says otherwise; the event is delivered only if you replay it before\n", "", cli.ExitOK},
+			"evt_2 was ignored; you can replay it until its payload is deleted, which is in 30 days unless the plan sets a different period\n", "", cli.ExitOK},
 		{"events forget evt_2 --tenant shop", []string{"POST " + shopEvents + "/evt_2/forget"},
-			"the next resend of evt_2 is delivered as a new event; now have the provider send it again\n", "", cli.ExitOK},
+			"the next resend of evt_2 will be delivered as a new event; now have the provider send it again\n", "", cli.ExitOK},
 		{"events ignore a/b --tenant shop", []string{"POST " + shopEvents + "/a%2Fb/ignore"}, "",
 			"it cannot be (not_found); list the events with: syllecta events list --tenant shop", cli.ExitNotFound},
 
-		{"events list", nil, "", "--tenant is required with the admin token: the slug of the tenant", cli.ExitUsage},
-		{"events list --tenant=", nil, "", "--tenant: it must not be empty", cli.ExitUsage},
+		{"events list", nil, "", "--tenant is required with the admin token; specify the tenant's slug", cli.ExitUsage},
+		{"events list --tenant=", nil, "", "--tenant must not be empty", cli.ExitUsage},
 		{"events list --tenant shop --status done", nil, "",
-			`--status: "done" is not allowed; it must be queued, processed, delivery_failed, held, ignored, cached, payload_mismatch or unmatched`, cli.ExitUsage},
+			`--status: invalid value "done"; it must be queued, processed, delivery_failed, held, ignored, cached, payload_mismatch or unmatched`, cli.ExitUsage},
 		{"events list --tenant shop --from x", nil, "",
-			`--from: "x" is not allowed: ` + clitest.NoTime, cli.ExitUsage},
+			`--from: invalid value "x": ` + clitest.NoTime, cli.ExitUsage},
 		{"events list --tenant shop --to 2026-11-31", nil, "",
-			`--to: "2026-11-31" is not allowed: it is not a day of the calendar such as 2026-12-25`, cli.ExitUsage},
+			`--to: invalid value "2026-11-31": it is not a valid date such as 2026-12-25`, cli.ExitUsage},
 		{"events list --tenant shop --provider=", nil, "", "--provider: it must not be empty", cli.ExitUsage},
 		{"events list --tenant shop --limit 10001", nil, "",
-			"--limit: 10001 is not allowed; it must be a whole number from 1 to 10000", cli.ExitUsage},
+			"--limit: invalid value 10001; it must be a whole number from 1 to 10000", cli.ExitUsage},
 		{"events tail --tenant shop --lines 101", nil, "",
-			"--lines: 101 is not allowed; it must be a whole number from 0 to 100", cli.ExitUsage},
+			"--lines: invalid value 101; it must be a whole number from 0 to 100", cli.ExitUsage},
 		{"events replay --tenant shop", nil, "",
-			"name an event, or describe several with --status, --provider, --source, --destination, --type, --from or --to", cli.ExitUsage},
+			"specify an event ID, or select events with --status, --provider, --source, --destination, --type, --from or --to", cli.ExitUsage},
 		{"events replay evt_1 --tenant shop --status held", nil, "", "--status cannot be used with the id of an event", cli.ExitUsage},
 		{"events replay --tenant shop --status cached", nil, "",
-			`--status: "cached" is not allowed; it must be delivery_failed, queued, held, processed, ignored or unmatched`, cli.ExitUsage},
+			`--status: invalid value "cached"; it must be delivery_failed, queued, held, processed, ignored or unmatched`, cli.ExitUsage},
 		{"events replay --tenant shop --limit 0", nil, "",
-			"--limit: 0 is not allowed; it must be a whole number from 1 to 10000", cli.ExitUsage},
+			"--limit: invalid value 0; it must be a whole number from 1 to 10000", cli.ExitUsage},
 	} {
 		t.Run(c.Args, func(t *testing.T) {
 			t.Parallel()
@@ -165,12 +165,12 @@ func TestEventsReplayMany(t *testing.T) {
 		"dry run":         {"--dry-run", answer("2", "0", "true"), []string{asked}, "2 events would be replayed\n", "", cli.ExitOK},
 		"dry run of more": {"--dry-run", answer("10000", "0", `true,"more":true`), []string{asked}, "10000 events would be replayed, and there are more\n", "", cli.ExitOK},
 		"dry run, JSON":   {"--dry-run --json", answer("2", "0", "true"), []string{asked}, answer("2", "0", "true") + "\n", "", cli.ExitOK},
-		"none":            {"", answer("0", "0", "true"), []string{asked}, "0 events would be replayed\n", "note: the filters select no delivery_failed event", cli.ExitOK},
+		"none":            {"", answer("0", "0", "true"), []string{asked}, "0 events would be replayed\n", "note: the filters match no delivery_failed event", cli.ExitOK},
 		"some passed over": {"--dry-run", answer("2", "0", `true,"passedOver":3`), []string{asked},
-			"2 events would be replayed; 3 were skipped: held by their source, or without a payload or a source any more\n", "", cli.ExitOK},
+			"2 events would be replayed; 3 were skipped: held by their source, or the payload or source was deleted\n", "", cli.ExitOK},
 		"one is not asked": {"", answer("1", "0", "true"), []string{asked, done}, "7 events will be replayed\n", "", cli.ExitOK},
 		"nobody to ask": {"", answer("2", "0", "true"), []string{asked}, "",
-			"2 events would be replayed, and nobody is here to confirm it; add --yes", cli.ExitUsage},
+			"2 events would be replayed; there is no terminal for the confirmation prompt, so add --yes to confirm", cli.ExitUsage},
 		"yes":       {"--yes", answer("2", "0", "true"), []string{done}, "7 events will be replayed\n", "", cli.ExitOK},
 		"yes, JSON": {"--yes --json", "", []string{done}, answer("7", "7", "false") + "\n", "", cli.ExitOK},
 	} {

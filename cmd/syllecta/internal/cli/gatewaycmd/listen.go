@@ -204,7 +204,7 @@ func serveTemporary(ctx context.Context, l *listener, settings types.Destination
 	l.recreate = func(ctx context.Context) error {
 		_, err := l.api.CreateDestination(ctx, l.sourceID, wanted)
 		if err == nil {
-			l.note("the temporary destination was gone, and was added again; events of the meantime are not delivered")
+			l.note("the temporary destination had been removed, and was recreated; events that arrived in between will not be delivered")
 		}
 		if client.CodeOf(err) == "conflict" { // another request of this listener has added it
 			return nil
@@ -222,7 +222,7 @@ func serveTemporary(ctx context.Context, l *listener, settings types.Destination
 		}
 	}
 	if !l.term.JSON {
-		l.note("send an event of your own with: syllecta source test " + l.sourceArguments +
+		l.note("send a test event with: syllecta source test " + l.sourceArguments +
 			" --file event.json --destination " + l.destination)
 	}
 	return l.run(ctx)

@@ -171,14 +171,14 @@ func diagnose(err error) (what, advice string) {
 	)
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "connection refused", "accepts no connections; start your service, or correct the port in --to; events are retried"
+		return "connection refused", "is not accepting connections; start your service, or correct the port in --to; events are retried"
 	case errors.As(err, &lookup):
 		return "unknown host", "cannot be resolved; correct the host in --to"
 	case errors.As(err, &wrongHost):
 		return "wrong certificate", "has a certificate for another name; use that name in --to, or an http:// URL"
 	case errors.As(err, &certificate):
 		return "untrusted certificate", "has a certificate that this machine does not trust (" + certificate.Err.Error() + "); " +
-			"use an http:// URL in --to, or add the certificate to the system's trust store; on Linux, SSL_CERT_FILE can name it"
+			"use an http:// URL in --to, or add the certificate to the system's trust store; on Linux, you can set SSL_CERT_FILE to its path"
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return "not HTTPS", "responds in plain HTTP; use an http:// URL in --to"
 	case errors.Is(err, context.DeadlineExceeded):

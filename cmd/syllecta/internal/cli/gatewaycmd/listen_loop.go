@@ -120,7 +120,7 @@ func (l *listener) ask(ctx context.Context, response *types.ListenerResponse) (*
 		return nil, err
 	}
 	if wasCutOff && l.isCutOff.Swap(false) {
-		l.note("connected again")
+		l.note("reconnected")
 	}
 	l.noteSharing(next.SharedWith)
 	return next.Attempt, nil
@@ -156,7 +156,7 @@ func statusOf(err error) int {
 
 func (l *listener) reportCutOff(err error) {
 	if !l.isCutOff.Swap(true) {
-		l.note("trying again until the cluster responds: " + cli.OneLine(err.Error()))
+		l.note("retrying until the cluster responds: " + cli.OneLine(err.Error()))
 	}
 }
 

@@ -122,6 +122,9 @@ func failureText(err error) string {
 	if errors.Is(err, context.DeadlineExceeded) {
 		return "no response in time"
 	}
+	if errors.Is(err, context.Canceled) { // the user has stopped the listener
+		return "interrupted"
+	}
 	if e, ok := errors.AsType[*url.Error](err); ok {
 		err = e.Err
 	}

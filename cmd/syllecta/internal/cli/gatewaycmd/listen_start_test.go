@@ -69,7 +69,7 @@ func TestListenWaitsForAnElection(t *testing.T) {
 			if !strings.Contains(out, "Listening as") {
 				t.Errorf("the listener has not started: %s%s", out, errText)
 			}
-			if got := strings.Count(errText, "trying again"); got != 1 {
+			if got := strings.Count(errText, "retrying"); got != 1 {
 				t.Errorf("got %d notes about the wait, want 1: %s", got, errText)
 			}
 		})
@@ -117,7 +117,7 @@ func TestListenDoesNotWaitForAMistake(t *testing.T) {
 		if code != wantCode {
 			t.Errorf("%s: exit code = %d, want %d: %s", name, code, wantCode, errText)
 		}
-		if strings.Contains(errText, "trying again") {
+		if strings.Contains(errText, "retrying") {
 			t.Errorf("%s: the listener has waited: %s", name, errText)
 		}
 	}

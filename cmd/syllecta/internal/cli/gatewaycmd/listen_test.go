@@ -89,7 +89,7 @@ func TestListenerCallsOnlyItsURL(t *testing.T) {
 	if requests.Load() != 1 {
 		t.Errorf("the service got %d requests, want 1", requests.Load())
 	}
-	for _, want := range []string{"evt_1  invoice.paid\uFFFD[2J  307  ", "moved \uFFFD[31maway\n", "trying again", "connected again"} {
+	for _, want := range []string{"evt_1  invoice.paid\uFFFD[2J  307  ", "moved \uFFFD[31maway\n", "retrying", "reconnected"} {
 		if !strings.Contains(out+errText, want) {
 			t.Errorf("the output lacks %q:\n%s%s", want, out, errText)
 		}
@@ -111,8 +111,8 @@ func TestWrongUsageOfListenAndTest(t *testing.T) {
 		"listen stripe":                     "--to must be the URL",
 		"listen stripe --to localhost:3000": "--to must be the URL",
 		"listen stripe --to http://localhost --destination a --event-types a.*": "--destination has its own settings",
-		"source test stripe --file a.json":                                      "needs --file and --destination",
-		"source test stripe --destination default":                              "needs --file and --destination",
+		"source test stripe --file a.json":                                      "requires both --file and --destination",
+		"source test stripe --destination default":                              "requires both --file and --destination",
 		"source test stripe --destination default --file " + large:              "larger than 1 MiB",
 		"source update stripe --resign-secret-file - --header-file -":           "can be read only once",
 	} {

@@ -183,7 +183,7 @@ func newSourceCreate(f *cli.TenantFlags) *cobra.Command {
 		Short: "Create a source and print its signing secret",
 		Long: `Create a source, and print the signing secret for its deliveries. The secret is shown only once. If
 you lose it, replace it with "syllecta source roll-signing-secret". Configure the provider to send
-its webhooks to the printed path, on any node.
+its webhooks to the printed URL. The same path works on every node.
 
 Use --secret-file to read the provider's own secret from a file, or from standard input ("-"). Some
 providers reveal their secret only after you register the URL, so you can also add it later. The
@@ -224,13 +224,18 @@ it with: syllecta manual webhooks/other-senders.md`,
 		}
 		spec.Provider = providerName(args[0])
 		made, err := c.CreateSource(ctx, spec)
-		if err == nil && made.Raw {
+		asText := func(t *cli.Terminal, x *types.Source) error { return printNewSource(t, x, f.WithTenant) }
+		if err := reportSourceWith(f, made, err, asText); err != nil {
+			return err
+		}
+		// The notes come last, so that a terminal shows the next steps first.
+		if made.Raw {
 			adviseOnRaw(f.Term, made)
 		}
-		if err == nil && !f.Term.JSON {
+		if !f.Term.JSON {
 			adviseOnEqualContent(f.Term, made)
 		}
-		return reportSource(f, made, err)
+		return nil
 	})
 	return cmd
 }
@@ -240,7 +245,7 @@ it with: syllecta manual webhooks/other-senders.md`,
 func adviseOnEqualContent(t *cli.Terminal, x *types.Source) {
 	if x.DropsEqualContent() {
 		t.Note("this source drops a webhook as a duplicate if it has the same content as one from the last " +
-			types.Exactly(x.DedupeWindowSeconds) + ", so if your sender posts the same content for different events, " +
+			types.Exactly(x.DedupeWindowSeconds) + "; if your sender posts the same content for different events, " +
 			"as Plaid, Dropbox and Mollie do, turn that off with: syllecta source update " + sourceTitle(x) + " --dedupe off")
 	}
 }
@@ -481,10 +486,10 @@ func delaySeconds(text string) (int64, error) {
 	const longest = fsm.MaxRetryDelayMs * time.Millisecond
 	d, err := input.Duration(text)
 	if err != nil {
-		return 0, cli.UsageErrorf("--retry-delays: %q is not allowed: %w", cli.Shorten(text), err)
+		return 0, cli.UsageErrorf("--retry-delays: invalid value %q: %w", cli.Shorten(text), err)
 	}
 	if !isWholeSeconds(d, 0, longest) {
-		return 0, cli.UsageErrorf("--retry-delays: %q is not allowed; it must be a time of whole seconds up to %v such as 5m",
+		return 0, cli.UsageErrorf("--retry-delays: invalid value %q; it must be a duration in whole seconds up to %v, such as 5m",
 			cli.Shorten(text), longest)
 	}
 	return int64(d / time.Second), nil
@@ -497,12 +502,12 @@ func (m *sourceFlags) check(cmd *cobra.Command) error {
 		return cli.UsageErrorf("--options: it must be a JSON object such as {\"toleranceSeconds\":60}")
 	}
 	if cmd.Flags().Changed("dedupe") && fsm.DedupeNamed(m.dedupe) == fsm.DedupeUnset {
-		return cli.UsageErrorf("--dedupe: %q is not allowed; it must be one of %s",
+		return cli.UsageErrorf("--dedupe: invalid value %q; it must be one of %s",
 			cli.Shorten(m.dedupe), strings.Join(dedupeRules, ", "))
 	}
 	const low, high = fsm.MinDedupeWindowMs * time.Millisecond, fsm.MaxDedupeWindowMs * time.Millisecond
 	if w := m.dedupeWindow; cmd.Flags().Changed("dedupe-window") && !isWholeSeconds(w, low, high) {
-		return cli.UsageErrorf("--dedupe-window: %v is not allowed; it must be a time of whole seconds from %v to %v", w, low, high)
+		return cli.UsageErrorf("--dedupe-window: invalid value %v; it must be a duration in whole seconds from %v to %v", w, low, high)
 	}
 	if len(m.retryDelays) > fsm.MaxRetryDelays {
 		return cli.UsageErrorf("--retry-delays: at most %d are allowed", fsm.MaxRetryDelays)

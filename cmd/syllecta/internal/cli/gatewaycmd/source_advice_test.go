@@ -23,8 +23,8 @@ func runWithSource(t *testing.T, source, args string) (stdout, stderr string) {
 
 func TestCreateExplainsDeduplicationByContent(t *testing.T) {
 	t.Parallel()
-	const note = "note: this source drops a webhook as a duplicate if it has the same content as one from the last 7 days, " +
-		"so if your sender posts the same content for different events, as Plaid, Dropbox and Mollie do, " +
+	const note = "note: this source drops a webhook as a duplicate if it has the same content as one from the last 7 days; " +
+		"if your sender posts the same content for different events, as Plaid, Dropbox and Mollie do, " +
 		"turn that off with: syllecta source update generic/plaid --dedupe off\n"
 	for _, c := range []struct{ name, fields, args, want string }{
 		{"the defaults", `"provider":"generic","dedupe":"auto"`, "create generic", note},

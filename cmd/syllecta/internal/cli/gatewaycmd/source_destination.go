@@ -98,7 +98,7 @@ The secret is shown only once. If you lose it, replace it with
 			return err
 		}
 		if flags.callbackURL == "" {
-			return cli.UsageErrorf("--callback-url is required: the URL that gets the events")
+			return cli.UsageErrorf("--callback-url is required: the URL to deliver events to")
 		}
 		return asDestination(f, func(ctx context.Context, c *client.Client, id, name string) error {
 			destination, err := c.CreateDestination(ctx, id, types.NewDestination{Name: name, DestinationSettings: given.OfDestination()})
@@ -139,7 +139,7 @@ func needChange(cmd *cobra.Command) error {
 			names = append(names, "--"+name)
 		}
 	}
-	return cli.UsageErrorf("nothing to change: give %s", words.OneOf(names))
+	return cli.UsageErrorf("nothing to change; specify %s", words.OneOf(names))
 }
 
 func newDestinationSwitch(f *cli.TenantFlags, name, short string, enabled bool) *cobra.Command {

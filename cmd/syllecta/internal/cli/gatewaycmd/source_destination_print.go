@@ -69,6 +69,9 @@ func reportDestination(f *cli.TenantFlags, d *types.Destination, err error) erro
 		for _, line := range lines {
 			w.AppendRow(cli.Row(line[0], line[1]))
 		}
+		if err := printSteps(f.Term, signingSecretStep(x)); err != nil {
+			return err
+		}
 		return printWithSigning(f.Term, w, x)
 	})
 }

@@ -39,7 +39,7 @@ func (m *headerFlags) addTo(cmd *cobra.Command) {
 func (m *headerFlags) read(cmd *cobra.Command) (headers map[string]string, timeoutSeconds *int64, err error) {
 	const longest = fsm.MaxTimeoutMs * time.Millisecond
 	if !isWholeSeconds(m.timeout, 0, longest) {
-		return nil, nil, cli.UsageErrorf("--timeout: %v is not allowed; it must be a time of whole seconds up to %v", m.timeout, longest)
+		return nil, nil, cli.UsageErrorf("--timeout: invalid value %v; it must be a duration in whole seconds up to %v", m.timeout, longest)
 	}
 	switch given := cmd.Flags().Changed("header") || cmd.Flags().Changed("header-file"); {
 	case given && m.none:
@@ -60,7 +60,7 @@ func (m *headerFlags) readHeaders(cmd *cobra.Command) (map[string]string, error)
 	}
 	if !cmd.Flags().Changed("header-file") {
 		if len(headers) == 0 {
-			return nil, cli.UsageErrorf("--header: it is empty; to remove all headers, give --no-headers")
+			return nil, cli.UsageErrorf("--header: it is empty; to remove all headers, use --no-headers")
 		}
 		return headers, nil
 	}
@@ -74,11 +74,11 @@ func (m *headerFlags) readHeaders(cmd *cobra.Command) (map[string]string, error)
 	}
 	// Empty input must not remove all headers, because it may come from a failed command in a pipe.
 	if len(inFile) == 0 {
-		return nil, cli.UsageErrorf("--header-file: it is empty; to remove all headers, give --no-headers")
+		return nil, cli.UsageErrorf("--header-file: it is empty; to remove all headers, use --no-headers")
 	}
 	for name, value := range inFile {
 		if _, twice := headers[name]; twice {
-			return nil, cli.UsageErrorf("--header repeats a name of --header-file")
+			return nil, cli.UsageErrorf("--header and --header-file set the same header; remove it from one of them")
 		}
 		headers[name] = value
 	}
@@ -116,7 +116,7 @@ func headerLines(names []string, timeoutSeconds int64) (lines [][2]string) {
 // warnOfClearedHeaders warns that the cluster has removed a destination's headers, because its new URL names another server.
 func warnOfClearedHeaders(t *cli.Terminal, names []string) {
 	if len(names) > 0 {
-		fmt.Fprintf(t.Err, "syllecta: warning: the URL names another server, so these headers were removed: %s; "+
+		fmt.Fprintf(t.Err, "syllecta: warning: the URL points to a different server, so these headers were removed: %s; "+
 			"set them again with --header-file\n", cli.Printable(strings.Join(names, ", ")))
 	}
 }

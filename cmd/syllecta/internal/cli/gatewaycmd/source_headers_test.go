@@ -23,11 +23,11 @@ func TestHeaderFlags(t *testing.T) {
 		{update, "", "", "it is empty"},
 		{update, "A: 1\ncanary", "", "--header-file: line 2 must be"},
 		{update, "A: 1\nA: canary", "", "line 2 repeats"},
-		{update + "--header A:1", "A: canary", "", "repeats a name"},
+		{update + "--header A:1", "A: canary", "", "set the same header"},
 		{update + "--no-headers", "A: canary", "", "cannot be used with"},
 		{"source create stripe --header-file - --secret-file -", "A: canary", "", "cannot both read"},
 		{"source update src_1 --header-file " + clitest.WriteFile(t, "A: canary", 0o644), "", "", "can be read by others"},
-		{"source update src_1 --timeout 6m", "", "", "--timeout: 6m0s is not allowed"},
+		{"source update src_1 --timeout 6m", "", "", "--timeout: invalid value 6m0s"},
 	} {
 		const patch = "PATCH " + shopSources + "/src_1"
 		api := clitest.NewAdminAPI(t, map[string]string{patch: answer, patch + "/destinations/b": answer})

@@ -81,7 +81,7 @@ func urlText(x *types.Source) string {
 	if x.CallbackURL == fsm.ListenerURL {
 		return listenersText(x)
 	}
-	return cmp.Or(x.CallbackURL, "none: events are kept, and not delivered")
+	return cmp.Or(x.CallbackURL, "none: events are stored, but not delivered")
 }
 
 // reportSource prints a source, and its signing secret if the response contains it.
@@ -103,7 +103,12 @@ func reportSourceWith(f *cli.TenantFlags, x *types.Source, err error, asText fun
 	})
 }
 
-func printSource(t *cli.Terminal, x *types.Source) error { return printSourceWith(t, x, endingOf) }
+func printSource(t *cli.Terminal, x *types.Source) error {
+	if err := printSteps(t, signingSecretStep(x)); err != nil {
+		return err
+	}
+	return printSourceWith(t, x, endingOf)
+}
 
 func printSourceWith(t *cli.Terminal, x *types.Source, describeSecret func(*types.SourceSecret) string) error {
 	options, err := json.Marshal(x.Options)
@@ -152,12 +157,12 @@ func printSourceWith(t *cli.Terminal, x *types.Source, describeSecret func(*type
 // attemptLines returns the settings of a destination's attempts.
 func attemptLines(x *types.Source) [][2]string {
 	lines := [][2]string{
-		{"retries after", retryText(x)},
-		{"deliveries at a time", cli.LimitOr(x.MaxConcurrency, fmt.Sprint(deliverydefaults.Concurrency, " (default)"))},
+		{"retry delays", retryText(x)},
+		{"concurrent deliveries", cli.LimitOr(x.MaxConcurrency, fmt.Sprint(deliverydefaults.Concurrency, " (default)"))},
 		{"deliveries per second", cli.LimitOr(x.MaxPerSecond, "no limit (default)")},
 	}
 	if x.Resigns {
-		lines = append(lines, [2]string{"provider's signature", "made afresh for each attempt"})
+		lines = append(lines, [2]string{"provider's signature", "re-signed for each attempt"})
 	}
 	return append(lines, headerLines(x.HeaderNames, x.TimeoutSeconds)...)
 }
@@ -166,36 +171,32 @@ func timeLines(x *types.Source) [][2]string {
 	return [][2]string{{"created", x.CreatedAt.String()}, {"changed", x.UpdatedAt.String()}}
 }
 
-// printWithSigning prints the table of fields w. It then prints the destinations if there are several, and the signing
-// secret if the response contains a new one.
+// printWithSigning prints the table of fields w, with a row for an old signing secret that is still valid. It then prints the
+// destinations if there are several.
 func printWithSigning(t *cli.Terminal, w table.Writer, x *types.Source) error {
 	if !x.PreviousSigningSecretEndsAt.IsZero() {
-		w.AppendRow(cli.Row("old signing secret", "signs beside the new one until "+x.PreviousSigningSecretEndsAt.String()))
+		w.AppendRow(cli.Row("old signing secret", "still valid until "+x.PreviousSigningSecretEndsAt.String()))
 	}
 	err := t.PrintTable(w)
 	if all := slices.Concat(x.Destinations, x.TemporaryDestinations); err == nil && len(all) > 0 {
 		err = printPart(t, destinationTable(t, all))
 	}
-	if err != nil || x.SigningSecret == "" {
-		return err
-	}
-	_, err = fmt.Fprintf(t.Out, "\nSigning secret of deliveries, shown only once: %s\n", cli.Printable(x.SigningSecret))
 	return err
 }
 
 // endingOf returns the last characters of a secret, by which people recognise it.
 func endingOf(s *types.SourceSecret) string {
 	if s.Hint == "" {
-		return "short"
+		return "too short to show its ending"
 	}
 	return "ends in " + s.Hint
 }
 
 func deliveredForm(x *types.Source) string {
 	if x.Raw {
-		return "the provider's own bytes"
+		return "the provider's original body"
 	}
-	return "normalised JSON"
+	return "normalized JSON"
 }
 
 func retryText(x *types.Source) string {
@@ -226,10 +227,10 @@ func intakeLines(x *types.Source) (lines [][2]string) {
 		lines = append(lines, [2]string{"oldest delivered payload", in.OldestPayloadAt.String()})
 	}
 	if r := in.Refusing; r != nil {
-		lines = append(lines, [2]string{"refusing since", r.FirstAt.String() + ", " + cli.Count(r.Count, "webhook")})
+		lines = append(lines, [2]string{"rejecting since", r.FirstAt.String() + ", " + cli.Count(r.Count, "webhook")})
 	}
 	for _, r := range in.Refusals {
-		lines = append(lines, [2]string{"refused", fmt.Sprintf("%d, last at %s: %s", r.Count, r.LastAt, r.Text)})
+		lines = append(lines, [2]string{"rejected", fmt.Sprintf("%d, last at %s: %s", r.Count, r.LastAt, r.Text)})
 	}
 	stillBlamesOption := func(r types.Refusal) bool { return r.Option != "" && !in.LastAcceptedAt.After(r.LastAt.Time) }
 	if slices.ContainsFunc(in.Refusals, stillBlamesOption) {
@@ -237,7 +238,7 @@ func intakeLines(x *types.Source) (lines [][2]string) {
 	}
 	if n := in.AwaitingReplay; n > 0 {
 		lines = append(lines,
-			[2]string{"kept for a replay", cli.Count(n, "event") + " that reached no destination"},
+			[2]string{"kept for replay", cli.Count(n, "event") + " that reached no destination"},
 			[2]string{"", "events list --status ignored --provider " + x.Provider + " --source " + x.Name})
 	}
 	if in.DedupeWarning != "" {
@@ -246,11 +247,11 @@ func intakeLines(x *types.Source) (lines [][2]string) {
 	if v := in.MixedVersions; len(v) == 2 {
 		lines = append(lines,
 			[2]string{"warning", "a webhook in API version " + v[1] + " was dropped as a duplicate of one in " + v[0]},
-			[2]string{"", "give the new version a source of its own: syllecta manual PROVIDERS.md#change-the-api-version"})
+			[2]string{"", "create a separate source for the new version; see: syllecta manual PROVIDERS.md#change-the-api-version"})
 	}
 	if n := in.PayloadMismatches; n > 0 {
 		lines = append(lines,
-			[2]string{"duplicates that differ", "of " + cli.Count(n, "event") + "; some providers change a field in each retry"},
+			[2]string{"mismatched duplicates", "for " + cli.Count(n, "event") + "; some providers change a field in each retry"},
 			[2]string{"", "events list --status payload_mismatch --provider " + x.Provider + " --source " + x.Name})
 	}
 	return lines
@@ -266,10 +267,10 @@ func roomLines(r *types.SourceRoom) [][2]string {
 	if r.Bytes < 10<<20 {
 		bytes = cli.Count(r.Bytes, "byte")
 	}
-	lines := [][2]string{{"room for undelivered", cli.Count(r.Events, "more event") + " or " + bytes}}
+	lines := [][2]string{{"remaining backlog capacity", cli.Count(r.Events, "event") + " or " + bytes}}
 	if r.LastsSeconds != nil {
 		lasts := types.Roughly(time.Duration(*r.LastsSeconds) * time.Second)
-		lines = append(lines, [2]string{"room lasts", "about " + lasts + " at the recent rate, if nothing is delivered"})
+		lines = append(lines, [2]string{"backlog full in", "about " + lasts + " at the recent rate, if nothing is delivered"})
 	}
 	if r.Disk {
 		lines[len(lines)-1][1] += " (limited by free disk space)"
@@ -283,7 +284,7 @@ func deliveryLines(d *types.SourceDelivery) [][2]string {
 	if !d.PausedUntil.IsZero() {
 		lines = append(lines,
 			[2]string{"paused until", d.PausedUntil.String() + ", by " + d.PausedBy},
-			[2]string{"", "events replay --status queued ends the pause"})
+			[2]string{"", "to resume now, run: events replay --status queued"})
 	}
 	if !d.FailingSince.IsZero() {
 		lines = append(lines, [2]string{"nothing delivered since", d.FailingSince.String()})
@@ -297,7 +298,7 @@ func deliveryLines(d *types.SourceDelivery) [][2]string {
 	}
 	queued := strconv.FormatInt(d.Queued, 10)
 	if !d.NextAttemptAt.IsZero() {
-		queued += ", the next attempt at " + d.NextAttemptAt.String()
+		queued += ", next attempt at " + d.NextAttemptAt.String()
 	}
-	return append(lines, [2]string{"attempts under way", strconv.Itoa(d.InFlight)}, [2]string{"events queued", queued})
+	return append(lines, [2]string{"attempts in flight", strconv.Itoa(d.InFlight)}, [2]string{"events queued", queued})
 }

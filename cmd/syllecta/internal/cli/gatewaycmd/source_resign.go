@@ -51,7 +51,7 @@ func adviseOnRaw(t *cli.Terminal, x *types.Source) {
 		"which a late delivery or a replay can fail. The svix library prefers forwarded svix-* headers, so pass it only the webhook-* headers")
 	adapter := webhook.Source{Provider: x.Provider, HMAC: (*webhook.HMAC)(x.Options.HMAC), Token: (*webhook.Token)(x.Options.Token)}
 	if webhook.CheckResign(adapter) == nil {
-		t.Note("if your framework verifies the provider's signature, give its secret with --" + resignFlag +
-			", and each attempt is re-signed")
+		t.Note("if your framework verifies the provider's signature, pass its secret with --" + resignFlag +
+			" to re-sign each attempt")
 	}
 }

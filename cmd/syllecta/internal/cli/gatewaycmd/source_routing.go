@@ -44,7 +44,7 @@ func (r *routingFlags) read(cmd *cobra.Command, to *types.SourceSettings) error 
 		switch {
 		case text == "":
 		case !found || !namesField:
-			return cli.UsageErrorf("--filter: %q is not a JSON pointer, = and a value, such as /data/currency=eur, nor header:NAME=VALUE",
+			return cli.UsageErrorf("--filter: %q is invalid; use POINTER=VALUE, such as /data/currency=eur, or header:NAME=VALUE",
 				cli.Shorten(text))
 		default:
 			to.Filter[pointer] = append(to.Filter[pointer], value)

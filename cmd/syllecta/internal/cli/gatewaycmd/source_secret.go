@@ -64,7 +64,7 @@ func addOverlap(cmd *cobra.Command) func() (types.SigningSecretRoll, error) {
 	cli.CompleteFlag(cmd, "overlap", cobra.NoFileCompletions)
 	return func() (how types.SigningSecretRoll, err error) {
 		if !isWholeSeconds(*overlap, 0, maxOverlap) {
-			return how, cli.UsageErrorf("--overlap: %v is not allowed; it must be a time of whole seconds from 0s to %v",
+			return how, cli.UsageErrorf("--overlap: invalid value %v; it must be a duration in whole seconds from 0s to %v",
 				*overlap, maxOverlap)
 		}
 		seconds := int64(*overlap / time.Second)
@@ -76,7 +76,7 @@ func addOverlap(cmd *cobra.Command) func() (types.SigningSecretRoll, error) {
 // unknownRoll adds advice to the error of a request whose outcome is unknown: it may or may not have replaced the signing
 // secret.
 func unknownRoll(err error, show string) error {
-	return fmt.Errorf("%w; check whether it was done with: syllecta %s; if so, the new secret is lost: roll again with --overlap 0s",
+	return fmt.Errorf("%w; check whether the secret was rotated with: syllecta %s; if so, the new secret is lost: roll again with --overlap 0s",
 		err, show)
 }
 
@@ -202,7 +202,7 @@ func readSecretText(t *cli.Terminal, file string) (text []byte, origin string, e
 func parseSourceSecret(t *cli.Terminal, text []byte, origin string) (string, error) {
 	secret, quotedErr := input.Secret(string(text))
 	if len(secret) == 0 || len(secret) > maxSourceSecretBytes || strings.ContainsAny(secret, "\r\n") {
-		return "", cli.UsageErrorf("%s: it must hold one line of 1 to %d bytes", origin, maxSourceSecretBytes)
+		return "", cli.UsageErrorf("%s: it must contain one line of 1 to %d bytes", origin, maxSourceSecretBytes)
 	}
 	if err := input.CheckUTF8(text); err != nil {
 		return "", cli.UsageErrorf("%s: %w", origin, err)
@@ -210,7 +210,7 @@ func parseSourceSecret(t *cli.Terminal, text []byte, origin string) (string, err
 
 	// Quotes get only a warning, because some providers let their users choose any secret.
 	if quotedErr != nil {
-		fmt.Fprintf(t.Err, "syllecta: warning: %s: the secret has quotes around it; a webhook may be signed with them or without\n",
+		fmt.Fprintf(t.Err, "syllecta: warning: %s: the secret is enclosed in quotes; webhooks are verified both with and without them\n",
 			cli.Printable(origin))
 	}
 

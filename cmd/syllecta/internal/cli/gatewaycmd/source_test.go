@@ -45,44 +45,49 @@ source                 stripe
 state                  enabled
 webhooks come in at    https://in.example/v1/t/shop/webhooks/stripe
 destination            https://shop.example/hooks
-delivers               normalised JSON
+delivers               normalized JSON
 options                {}
 dedupe window          7 days
-retries after          5 s, 5 min, 30 min, 2 h, 5 h, 10 h, 14 h, 20 h, 24 h (default)
-deliveries at a time   4 (default)
+retry delays           5 s, 5 min, 30 min, 2 h, 5 h, 10 h, 14 h, 20 h, 24 h (default)
+concurrent deliveries  4 (default)
 deliveries per second  no limit (default)
 created                2026-11-23T10:00:00.000Z
 changed                2026-11-23T11:00:00.000Z
 breaker                closed
-attempts under way     2
-events queued          3, the next attempt at 2026-11-23T11:00:01.000Z
+attempts in flight     2
+events queued          3, next attempt at 2026-11-23T11:00:01.000Z
 secret sec_1           ends in 6789, since 2026-11-23T10:00:00.000Z
-secret sec_2           short, since 2026-11-23T11:00:00.000Z
+secret sec_2           too short to show its ending, since 2026-11-23T11:00:00.000Z
 `
 	githubMembers = `FIELD                    VALUE
 id                       src_2
 source                   github/ci
 state                    disabled: 410 Gone
 webhooks come in at      https://in.example/v1/t/shop/webhooks/github?source=ci
-destination              none: events are kept, and not delivered
-delivers                 the provider's own bytes
+destination              none: events are stored, but not delivered
+delivers                 the provider's original body
 options                  {"toleranceSeconds":60}
 dedupe window            1 min
-retries after            5 s, 5 min
-deliveries at a time     4
+retry delays             5 s, 5 min
+concurrent deliveries    4
 deliveries per second    9
 created                  2026-11-23T10:00:00.000Z
 changed                  2026-11-23T10:00:00.000Z
 breaker                  open
 nothing delivered since  2026-11-23T10:01:00.000Z
 last attempt             status 503 at 2026-11-23T10:02:00.000Z
-attempts under way       0
+attempts in flight       0
 events queued            9
 secrets                  none
 `
-	rollingLine = "old signing secret     signs beside the new one until 2026-11-24T11:00:00.000Z\n"
+	rollingLine = "old signing secret     still valid until 2026-11-24T11:00:00.000Z\n"
 	signingLine = "\nSigning secret of deliveries, shown only once: whsec_made\n"
-	noSecretIn  = "standard input: it must hold one line of 1 to 2048 bytes"
+	rolledSteps = "Save the new signing secret, and configure it in your service before the old one expires at 2026-11-24T11:00:00.000Z." +
+		signingLine + "\n"
+	createdSteps = "Register this URL with Stripe (Workbench → Webhooks → Add destination):\n" +
+		"  https://in.example/v1/t/shop/webhooks/stripe\n\n" +
+		"Save the signing secret. Your service needs it to verify deliveries." + signingLine + "\n"
+	noSecretIn = "standard input: it must contain one line of 1 to 2048 bytes"
 )
 
 // rolled is a source that signs with two secrets.
@@ -132,9 +137,9 @@ func TestSourceVerbs(t *testing.T) {
 		{"source list --tenant shop --json", []string{listShop}, sourceAnswers[listShop] + "\n", "", cli.ExitOK},
 		{"source list --tenant nobody", []string{"GET /v1/admin/tenants/nobody/sources"}, "",
 			"it cannot be (unknown_tenant); list the tenants with: syllecta tenant list", cli.ExitNotFound},
-		{"source show stripe", nil, "", "--tenant is required with the admin token: the slug of the tenant", cli.ExitUsage},
+		{"source show stripe", nil, "", "--tenant is required with the admin token; specify the tenant's slug", cli.ExitUsage},
 		{"source list --tenant shop --api-key-file f", nil, "",
-			"--tenant needs the admin token; with --api-key-file it is the tenant of the key", cli.ExitUsage},
+			"--tenant cannot be combined with --api-key-file, because an API key always acts on its own tenant", cli.ExitUsage},
 		{"source list --admin-token-file f --api-key-file f", nil, "",
 			"--api-key-file and --admin-token-file cannot be used together", cli.ExitUsage},
 
@@ -148,7 +153,7 @@ func TestSourceVerbs(t *testing.T) {
 			"no such thing (not_found); list the sources with: syllecta source list --tenant shop", cli.ExitNotFound},
 
 		{"source create stripe --tenant shop --secret-file " + secretFile,
-			[]string{"POST " + shopSources + ` {"provider":"stripe","secrets":["whsec_a"]}`}, stripeMembers + signingLine, "", cli.ExitOK},
+			[]string{"POST " + shopSources + ` {"provider":"stripe","secrets":["whsec_a"]}`}, createdSteps + stripeMembers, "", cli.ExitOK},
 		{"source create stripe --tenant shop --json --name eu --callback-url https://x --secret-file " + secretFile +
 			" --secret-file " + otherFile + ` --options {"webhookId":"1"} --raw --dedupe-window 24h --retry-delays 5s,10m ` +
 			"--max-concurrency 4 --max-per-second 9", []string{"POST " + shopSources + ` {"provider":"stripe","name":"eu",` +
@@ -162,34 +167,34 @@ func TestSourceVerbs(t *testing.T) {
 		{"source create stripe --tenant shop --secret-file " + openFile, nil, "", "secret file: " + openFile +
 			" can be read by others (mode 0644); run: chmod 600 " + openFile, cli.ExitUsage},
 		{"source create stripe --tenant shop --secret-file " + twoLines, nil, "",
-			"secret file " + twoLines + ": it must hold one line of 1 to 2048 bytes", cli.ExitUsage},
+			"secret file " + twoLines + ": it must contain one line of 1 to 2048 bytes", cli.ExitUsage},
 		{"source create stripe --tenant shop --secret-file " + long, nil, "",
-			"secret file " + long + ": it must hold one line of 1 to 2048 bytes", cli.ExitUsage},
+			"secret file " + long + ": it must contain one line of 1 to 2048 bytes", cli.ExitUsage},
 		{"source create stripe --tenant shop --secret-file -", nil, "", noSecretIn, cli.ExitUsage},
 		{"source create stripe --tenant shop --options []", nil, "",
 			`--options: it must be a JSON object such as {"toleranceSeconds":60}`, cli.ExitUsage},
 		{"source create stripe --tenant shop --options null", nil, "",
 			`--options: it must be a JSON object such as {"toleranceSeconds":60}`, cli.ExitUsage},
 		{"source create stripe --tenant shop --dedupe-window 59s", nil, "",
-			"--dedupe-window: 59s is not allowed; it must be a time of whole seconds from 1m0s to 720h0m0s", cli.ExitUsage},
+			"--dedupe-window: invalid value 59s; it must be a duration in whole seconds from 1m0s to 720h0m0s", cli.ExitUsage},
 		{"source create stripe --tenant shop --retry-delays 5s,500ms", nil, "",
-			`--retry-delays: "500ms" is not allowed; it must be a time of whole seconds up to 168h0m0s such as 5m`, cli.ExitUsage},
+			`--retry-delays: invalid value "500ms"; it must be a duration in whole seconds up to 168h0m0s, such as 5m`, cli.ExitUsage},
 		{"source create stripe --tenant shop --retry-delays 169h", nil, "",
-			`--retry-delays: "169h" is not allowed; it must be a time of whole seconds up to 168h0m0s such as 5m`, cli.ExitUsage},
+			`--retry-delays: invalid value "169h"; it must be a duration in whole seconds up to 168h0m0s, such as 5m`, cli.ExitUsage},
 		{"source update src_1 --tenant shop --retry-delays 5,10", nil, "",
-			`--retry-delays: "5" is not allowed: a number needs a unit: s, m, h, d or w`, cli.ExitUsage},
+			`--retry-delays: invalid value "5": a number needs a unit: s, m, h, d or w`, cli.ExitUsage},
 		{"source create stripe --tenant shop --retry-delays 1s" + strings.Repeat(",1s", 20), nil, "",
 			"--retry-delays: at most 20 are allowed", cli.ExitUsage},
 		{"source create stripe --tenant shop --max-concurrency 101", nil, "",
-			"--max-concurrency: 101 is not allowed; it must be a whole number from 0 to 100", cli.ExitUsage},
+			"--max-concurrency: invalid value 101; it must be a whole number from 0 to 100", cli.ExitUsage},
 		{"source create stripe --tenant shop --max-per-second -1", nil, "",
-			"--max-per-second: -1 is not allowed; it must be a whole number from 0 to 10000", cli.ExitUsage},
+			"--max-per-second: invalid value -1; it must be a whole number from 0 to 10000", cli.ExitUsage},
 
 		{"source update stripe --tenant shop --callback-url=", []string{listShop, change + `{"callbackUrl":""}`},
 			stripeMembers, "", cli.ExitOK},
 		{"source update src_1 --tenant shop --raw=false --retry-delays= --options {} --json", []string{change +
 			`{"options":{},"raw":false,"retryDelaysSeconds":[]}`}, stripeSource + "\n", "", cli.ExitOK},
-		{"source update src_1 --tenant shop", nil, "", "nothing to change: give --callback-url, --event-types, --options, --raw, --dedupe, " +
+		{"source update src_1 --tenant shop", nil, "", "nothing to change; specify --callback-url, --event-types, --options, --raw, --dedupe, " +
 			"--dedupe-window, --retry-delays, --max-concurrency, --max-per-second, --header-file, --header, --no-headers, --filter, --order-by, --timeout or --resign-secret-file", cli.ExitUsage},
 		{"source enable src_1 --tenant shop", []string{change + `{"enabled":true}`}, stripeMembers, "", cli.ExitOK},
 		{"source disable github/ci --tenant shop --json", []string{listShop,
@@ -213,26 +218,26 @@ func TestSourceVerbs(t *testing.T) {
 			"the test event was accepted; see its attempts with: syllecta events show evt_1 --tenant shop\n" +
 				"this test does not verify the provider's secret or the source's options; send a real webhook to check them\n", "", cli.ExitOK},
 		{"source roll-signing-secret src_1 --tenant shop", []string{"POST " + stripe + "/signing-secret {}"},
-			stripeMembers + rollingLine + signingLine, "", cli.ExitOK},
+			rolledSteps + stripeMembers + rollingLine, "", cli.ExitOK},
 		{"source roll-signing-secret src_1 --tenant shop --json", []string{"POST " + stripe + "/signing-secret {}"},
 			made(rolled(stripeSource)) + "\n", "", cli.ExitOK},
 		{"source roll-signing-secret stripe --tenant shop --overlap 72h",
 			[]string{listShop, "POST " + stripe + `/signing-secret {"overlapSeconds":259200}`},
-			stripeMembers + rollingLine + signingLine, "", cli.ExitOK},
+			rolledSteps + stripeMembers + rollingLine, "", cli.ExitOK},
 		{"source roll-signing-secret src_1 --tenant shop --overlap 0s --json",
 			[]string{"POST " + stripe + `/signing-secret {"overlapSeconds":0}`}, made(rolled(stripeSource)) + "\n", "", cli.ExitOK},
 		{"source roll-signing-secret src_1 --tenant shop --overlap 168h --json",
 			[]string{"POST " + stripe + `/signing-secret {"overlapSeconds":604800}`}, made(rolled(stripeSource)) + "\n", "", cli.ExitOK},
 		{"source roll-signing-secret src_1 --tenant shop --overlap 168h1s", nil, "",
-			"--overlap: 168h0m1s is not allowed; it must be a time of whole seconds from 0s to 168h0m0s", cli.ExitUsage},
+			"--overlap: invalid value 168h0m1s; it must be a duration in whole seconds from 0s to 168h0m0s", cli.ExitUsage},
 		{"source roll-signing-secret src_1 --tenant shop --overlap -1s", nil, "",
-			"--overlap: -1s is not allowed; it must be a time of whole seconds from 0s to 168h0m0s", cli.ExitUsage},
+			"--overlap: invalid value -1s; it must be a duration in whole seconds from 0s to 168h0m0s", cli.ExitUsage},
 		{"source roll-signing-secret src_1 --tenant shop --overlap 500ms", nil, "",
-			"--overlap: 500ms is not allowed; it must be a time of whole seconds from 0s to 168h0m0s", cli.ExitUsage},
+			"--overlap: invalid value 500ms; it must be a duration in whole seconds from 0s to 168h0m0s", cli.ExitUsage},
 		{"source roll-signing-secret src_2 --tenant shop", []string{"POST " + shopSources + "/src_2/signing-secret {}"}, "",
 			"it cannot be (limit_reached)", cli.ExitConflict},
 		{"source roll-signing-secret src_3 --tenant shop", []string{"POST " + shopSources + "/src_3/signing-secret {}"}, "",
-			"it cannot be (outcome_unknown); check whether it was done with: syllecta source show src_3; if so, the new secret is " +
+			"it cannot be (outcome_unknown); check whether the secret was rotated with: syllecta source show src_3; if so, the new secret is " +
 				"lost: roll again with --overlap 0s", cli.ExitUnreachable},
 		{"source show src_3 --tenant shop", []string{"GET " + shopSources + "/src_3"}, stripeMembers + rollingLine, "", cli.ExitOK},
 	} {

@@ -53,7 +53,7 @@ secrets.`,
 			return sendEmptyTest(f)(cmd, args)
 		}
 		if file == "" || destination == "" {
-			return cli.UsageErrorf("a payload of your own needs --file and --destination; a source's first destination is called default")
+			return cli.UsageErrorf("a custom payload requires both --file and --destination; a source's first destination is named default")
 		}
 		body, err := readTestPayload(f.Term, file)
 		if err != nil {

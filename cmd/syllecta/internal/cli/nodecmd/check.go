@@ -86,7 +86,7 @@ func check(t *cli.Terminal, cmd *cobra.Command, configFile string) error {
 	if !cluster.HasNode(s.Cluster.DataDir) {
 		t.Note(s.Cluster.DataDir + " has no data, so a new node would start there")
 	}
-	return t.Say("The settings are fine: %s at %s, with its data in %s.",
+	return t.Say("The settings are valid: %s at %s, with its data in %s.",
 		cmp.Or(id, "a new node"), s.Cluster.HTTPURL, s.Cluster.DataDir)
 }
 

@@ -159,8 +159,8 @@ func (r *devReport) readyText(v dev.Ready) string {
 
 Open     ` + v.Backoffice + `
 Metrics  ` + v.URLs.Metrics + `
-Locks    ` + v.URLs.Redis + ` for the lock libraries of Redis
-Webhooks ` + v.URLs.API + `/v1/t/` + v.Tenant + `/webhooks/PROVIDER, once there is a source: ` + ownCommand() + ` source create --help
+Locks    ` + v.URLs.Redis + ` (Redis-compatible endpoint for lock libraries)
+Webhooks ` + v.URLs.API + `/v1/t/` + v.Tenant + `/webhooks/PROVIDER, after you create a source: ` + ownCommand() + ` source create --help
 
 export SYLLECTA_SERVER=` + strings.Join(servers, ",") + `
 export SYLLECTA_API_KEY=` + r.t.Paint(text.FgYellow, v.APIKey) + `
@@ -171,7 +171,7 @@ Try it as the tenant "` + v.Tenant + `": take the lock, save the result, then ta
   curl -L -X PUT ` + v.URLs.API + `/v1/record` + header +
 		` -d '{"scope":"orders","key":"order-2001","body":{"status":"paid"}}'
 
-Ready in ` + fmt.Sprintf("%.1f", v.Seconds) + ` s. Kill any PID with kill -9 to watch the others go on. ` +
+Ready in ` + fmt.Sprintf("%.1f", v.Seconds) + ` s. Kill any PID with kill -9 to watch the cluster keep working. ` +
 		`Ctrl-C stops the cluster; ` + farewell + ".\n"
 }
 

@@ -70,10 +70,10 @@ func newLogStoreConvert(t *cli.Terminal) *cobra.Command {
 
 func (f *convertFlags) run() error {
 	if f.dir == "" {
-		return cli.UsageErrorf("--data-dir is required: the data directory of a stopped node")
+		return cli.UsageErrorf("--data-dir is required; specify the data directory of a stopped node")
 	}
 	if !slices.Contains(convertKinds, f.to) {
-		return cli.UsageErrorf("--to %q: want %s", f.to, strings.Join(convertKinds, " or "))
+		return cli.UsageErrorf("--to: unknown log store %q; use %s", f.to, strings.Join(convertKinds, " or "))
 	}
 	log, err := f.t.NewLogger("warn", "text")
 	if err != nil {
@@ -107,11 +107,11 @@ func conversionText(c cluster.Conversion) string {
 		c.Entries, words.Size(c.Bytes), c.FirstIndex, c.LastIndex)
 	switch {
 	case c.Done && c.From == c.To:
-		return fmt.Sprintf("The log is of the kind %s already: %s.\n", c.To, holds)
+		return fmt.Sprintf("The log store is already %s: %s.\n", c.To, holds)
 	case c.Done:
-		return fmt.Sprintf("The log is converted from %s to %s: %s.\n", c.From, c.To, holds)
+		return fmt.Sprintf("Converted the log from %s to %s: %s.\n", c.From, c.To, holds)
 	default:
-		return fmt.Sprintf("The log is whole and can be converted from %s to %s: %s.\nNothing was changed. Run it again "+
+		return fmt.Sprintf("The log is intact and can be converted from %s to %s: %s.\nNothing was changed. Run it again "+
 			"without --dry-run to convert it.\n", c.From, c.To, holds)
 	}
 }

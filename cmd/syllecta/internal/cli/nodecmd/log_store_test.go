@@ -29,9 +29,9 @@ func TestLogStoreConvert(t *testing.T) {
 	if _, errText, code := program.Run(t, nil, "recover", "--data-dir", dir); code != cli.ExitOK {
 		t.Errorf("%d %s", code, errText)
 	}
-	run("is converted from "+second+" to "+first, "--to", first)
-	run("of the kind "+first+" already", "--to", first)
-	run("is converted from "+first+" to "+second, "--to", second)
+	run("Converted the log from "+second+" to "+first, "--to", first)
+	run("The log store is already "+first, "--to", first)
+	run("Converted the log from "+first+" to "+second, "--to", second)
 	if at("wal") == at("raft.db") {
 		t.Error("there are two logs, or none")
 	}
@@ -55,9 +55,9 @@ func TestLogStoreConvertRefused(t *testing.T) {
 		words string
 	}{
 		{[]string{"--to", "wal"}, cli.ExitUsage, "--data-dir is required"},
-		{[]string{"--data-dir", dir}, cli.ExitUsage, "want wal or boltdb"},
-		{[]string{"--data-dir", dir, "--to", "auto"}, cli.ExitUsage, "want wal or boltdb"},
-		{[]string{"--data-dir", dir, "--to", "wal"}, cli.ExitFailure, "not the data directory of a node that has run"},
+		{[]string{"--data-dir", dir}, cli.ExitUsage, "use wal or boltdb"},
+		{[]string{"--data-dir", dir, "--to", "auto"}, cli.ExitUsage, "use wal or boltdb"},
+		{[]string{"--data-dir", dir, "--to", "wal"}, cli.ExitFailure, "not an initialized data directory"},
 	} {
 		_, errText, code := program.Run(t, nil, append([]string{"log-store", "convert"}, c.args...)...)
 		if code != c.code || !strings.Contains(errText, c.words) {

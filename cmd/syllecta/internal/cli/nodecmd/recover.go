@@ -123,7 +123,7 @@ func parsePeers(list []string) (peers []cluster.RecoveryPeer, err error) {
 	for _, p := range list {
 		id, address, ok := strings.Cut(p, "=")
 		if _, _, err := net.SplitHostPort(address); !ok || id == "" || err != nil {
-			return nil, cli.UsageErrorf("--peer %q: want ID=HOST:PORT", p)
+			return nil, cli.UsageErrorf("--peer: invalid value %q; use ID=HOST:PORT", p)
 		}
 		peers = append(peers, cluster.RecoveryPeer{ID: id, Address: address})
 	}
@@ -172,20 +172,20 @@ func (r *recovery) text() string {
 	}
 	line("last term", "%d", s.LastTerm)
 	line("last index", "%d", s.LastIndex)
-	b.WriteString("  Compare these two with those of every other node that is left: recover the one with the highest\n" +
-		"  term, among those the highest index. What only other nodes have is lost.\n")
+	b.WriteString("  Compare these values on all surviving nodes. Recover the node with the highest last term, or in a tie,\n" +
+		"  the highest last index. Writes that exist only on other nodes will be lost.\n")
 	line("node", "%s", s.NodeID)
 	line("cluster", "%s", s.ClusterID)
 	for i, m := range s.Members {
 		vote := ""
 		if !m.Voter {
-			vote = ", without a vote"
+			vote = " (non-voter)"
 		}
 		line(onFirst(i, "members"), "%s at %s%s", m.ID, m.Address, vote)
 	}
 	line("snapshot", "%s", snapshotText(s))
-	line("holds", "%s, %s, %s", cli.Count(s.Records, "record"), cli.Count(s.Locks, "lock"), cli.Count(s.Tenants, "tenant"))
-	line("fences", "epoch %d, then %d", s.Epoch, s.RecoveredEpoch())
+	line("contains", "%s, %s, %s", cli.Count(s.Records, "record"), cli.Count(s.Locks, "lock"), cli.Count(s.Tenants, "tenant"))
+	line("fences", "epoch %d now, %d after the recovery", s.Epoch, s.RecoveredEpoch())
 	for i, m := range r.leftOut {
 		line(onFirst(i, "left out"), "%s at %s %s", m.ID, m.Address, m.Answer)
 	}
@@ -209,28 +209,28 @@ func snapshotText(s cluster.Survey) string {
 	if s.SnapshotIndex == 0 {
 		return "none, everything is in the log"
 	}
-	return fmt.Sprintf("of index %d, term %d", s.SnapshotIndex, s.SnapshotTerm)
+	return fmt.Sprintf("at index %d, term %d", s.SnapshotIndex, s.SnapshotTerm)
 }
 
 const recoveryMeaning = `
-What it does: the node leaves its cluster and becomes a new one, with the voters above and with everything that is in its
-own log and snapshot. New fences are greater than all of this node's epoch, also those granted by nodes that are lost.
-If there was a restore or a recovery that this node has missed, name an epoch above that one's with --min-epoch.
+Recovery creates a new cluster with the voters listed above and all data in this node's log and snapshot.
+New fences (fencing tokens) are greater than every fence in this node's epoch, including those issued by lost nodes.
+If this node missed a restore or a recovery, set --min-epoch higher than the epoch that it created.
 
-What is kept: everything acknowledged that reached this node's log. What may be lost: acknowledged writes that had
-reached a majority without this node. Entries that no majority had seen count as written from now on. Webhooks are
-delivered only after: syllecta cluster release-deliveries
+Acknowledged writes that reached this node's log are kept. Acknowledged writes that reached only other nodes may be lost.
+Uncommitted entries in this node's log become committed.
+Webhook deliveries are on hold until you run: syllecta cluster release-deliveries
 
-The data directories of all other nodes must not be started again as they are: they would go on as the old cluster.
-Empty them, and let those machines join under new node ids.
+Do not restart any other node with its existing data directory, because it would continue as the old cluster.
+Empty those directories, and join the machines with new node IDs.
 `
 
 const recoveryUnseenOthers = `
-Members that do not answer may live all the same, behind a network that is cut. Make sure that they are gone for good.
+Unreachable members may still be running behind a network partition. Make sure that they are permanently stopped.
 `
 
 const recoveryLivingOthers = `
-Other members answer. If they have a majority, the cluster lives, and this node must not be recovered: start it as it is.
+Other members are responding. If they have a majority, the cluster is still working: do not recover this node, but start it normally.
 `
 
 func (r *recovery) consequences() string {
@@ -241,19 +241,19 @@ func (r *recovery) consequences() string {
 		text += recoveryUnseenOthers
 	}
 	if len(r.peers) == 0 {
-		text += "\nThis node is not a member by its own log: name it, and its raft address, with --peer.\n"
+		text += "\nAccording to its own log, this node is not a member. Specify its ID and Raft address with --peer.\n"
 	}
 	if len(r.peers) > 1 {
-		text += "\nRecover both of these nodes with the same --peer list before you start one of them.\n"
+		text += "\nRecover both of these nodes with the same --peer list before you start either of them.\n"
 	}
 	switch {
 	case r.done:
-		text += "\nPrepared. The next start of this node carries it out.\n"
+		text += "\nPrepared. Start this node to perform the recovery.\n"
 	case r.Planned:
-		text += "\nA recovery was prepared before, and the next start of this node carries it out; remove peers.json from\n" +
-			cli.Printable(r.dir) + " to give it up, or run this again with --yes to replace it.\n"
+		text += "\nA recovery is already prepared, and runs the next time this node starts. To cancel it, remove peers.json from\n" +
+			cli.Printable(r.dir) + ". To replace it, run this command again with --yes.\n"
 	default:
-		text += "\nNothing was changed. Run it again with --yes to have the next start of this node carry it out.\n"
+		text += "\nNothing was changed. To recover, run this command again with --yes, and then start the node.\n"
 	}
 	return text
 }

@@ -45,8 +45,8 @@ func TestRecoverVerb(t *testing.T) {
 		t.Fatalf("%d %s", code, errText)
 	}
 	for _, words := range []string{
-		"last term", "last index", "node1 at " + address, "epoch 1, then 2", "may be lost",
-		"must not be started again as they are", "Nothing was changed",
+		"last term", "last index", "node1 at " + address, "epoch 1 now, 2 after the recovery", "may be lost",
+		"Do not restart any other node with its existing data directory", "Nothing was changed",
 	} {
 		if !strings.Contains(out, words) {
 			t.Errorf("%q is not in\n%s", words, out)
@@ -56,7 +56,8 @@ func TestRecoverVerb(t *testing.T) {
 		t.Fatal("looking left a plan behind")
 	}
 
-	if higher, errText, _ := program.Run(t, nil, "recover", "--data-dir", dir, "--min-epoch", "7"); !strings.Contains(higher, "epoch 1, then 7") {
+	if higher, errText, _ := program.Run(t, nil, "recover", "--data-dir", dir, "--min-epoch",
+		"7"); !strings.Contains(higher, "epoch 1 now, 7 after the recovery") {
 		t.Errorf("with a minimum epoch: %s%s", errText, higher)
 	}
 
@@ -72,7 +73,7 @@ func TestRecoverVerb(t *testing.T) {
 	if _, err := os.Stat(plan); err != nil || code != cli.ExitOK || !strings.Contains(out, "\nPrepared.") {
 		t.Fatalf("%d %v\n%s", code, err, out)
 	}
-	if out, _, _ = program.Run(t, nil, "recover", "--data-dir", dir); !strings.Contains(out, "was prepared before") {
+	if out, _, _ = program.Run(t, nil, "recover", "--data-dir", dir); !strings.Contains(out, "is already prepared") {
 		t.Errorf("it does not tell of the plan:\n%s", out)
 	}
 
@@ -99,10 +100,10 @@ func TestRecoverVerbRefuses(t *testing.T) {
 		words string
 	}{
 		"no directory":        {nil, cli.ExitUsage, "--data-dir is required"},
-		"no node":             {[]string{"--data-dir", t.TempDir()}, cli.ExitFailure, "not the data directory"},
-		"no such directory":   {[]string{"--data-dir", missing, "--yes"}, cli.ExitFailure, "not the data directory"},
-		"no address":          {[]string{"--data-dir", dir, "--peer", "node1"}, cli.ExitUsage, "want ID=HOST:PORT"},
-		"no port":             {[]string{"--data-dir", dir, "--peer", "node1=10.0.0.1"}, cli.ExitUsage, "want ID=HOST:PORT"},
+		"no node":             {[]string{"--data-dir", t.TempDir()}, cli.ExitFailure, "not an initialized data directory"},
+		"no such directory":   {[]string{"--data-dir", missing, "--yes"}, cli.ExitFailure, "not an initialized data directory"},
+		"no address":          {[]string{"--data-dir", dir, "--peer", "node1"}, cli.ExitUsage, "use ID=HOST:PORT"},
+		"no port":             {[]string{"--data-dir", dir, "--peer", "node1=10.0.0.1"}, cli.ExitUsage, "use ID=HOST:PORT"},
 		"without this node":   {[]string{"--data-dir", dir, "--peer", "n=h:1", "--yes"}, cli.ExitFailure, "one of the peers"},
 		"an unwanted operand": {[]string{"--data-dir", dir, "now"}, cli.ExitUsage, "unknown command"},
 	} {

@@ -37,7 +37,10 @@ given by --config. TOML keys use underscores instead of dashes. Flags override e
 variables, which override the file.
 
 Configure all nodes of a cluster with the same secrets, --bootstrap-expect and --join, and give each
-node its own addresses. To set up a cluster with TLS, use "syllecta cluster up".`,
+node its own addresses. Use --bootstrap-expect only for the first start: nodes that later start with
+it but without their data create a new, empty cluster. For the steps, including how to add and remove
+nodes, run "syllecta manual tasks/three-nodes.md". To set up a cluster with TLS, use
+"syllecta cluster up".`,
 		Example: `  syllecta server --data-dir data --secrets-dir secrets --bootstrap
   syllecta server --config /etc/syllecta/syllecta.toml --check
 
@@ -105,14 +108,14 @@ func serve(ctx context.Context, t *cli.Terminal, s settings.Node, build server.B
 		log.Warn("ignoring an unknown environment variable", "name", name, "didYouMean", nearest)
 	}
 	for key, winner := range s.Overridden {
-		log.Warn("a setting of the file is overridden", "setting", key, "by", winner)
+		log.Warn("a setting in the configuration file is overridden", "setting", key, "by", winner)
 	}
 	// This is only a warning, because the node may not need the file.
 	if err := unusableFile(s.Cluster.DataDir, s.Cluster.BackupDir); err != nil {
 		log.Warn("cannot use a file", "error", err)
 	}
 	if os.Geteuid() == 0 && owner.Foreign(s.Cluster.DataDir) {
-		log.Warn("running as root in another user's data directory; new files become that user's when the node stops, unless it is killed")
+		log.Warn("running as root in another user's data directory; new files are handed back to that user only on a clean shutdown")
 	}
 	if err := server.UseSecretsDir(&s, log); err != nil {
 		return err

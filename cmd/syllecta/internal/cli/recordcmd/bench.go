@@ -105,8 +105,8 @@ func completeScenario(_ *cobra.Command, args []string, _ string) ([]cobra.Comple
 	return bench.Scenarios, cobra.ShellCompDirectiveNoFileComp
 }
 
-var errNoBenchKey = errors.New("no API key: give one in SYLLECTA_API_KEY or --api-key-file; or give an admin token, " +
-	"to create one, with --admin-token-file or SYLLECTA_ADMIN_TOKEN_FILE")
+var errNoBenchKey = errors.New("no API key: set SYLLECTA_API_KEY or specify --api-key-file; to create a key automatically, " +
+	"specify --admin-token-file or set SYLLECTA_ADMIN_TOKEN_FILE")
 
 func (f *benchFlags) run(ctx context.Context) error {
 	if err := f.options.Check(); err != nil {
@@ -148,6 +148,7 @@ func (f *benchFlags) cluster() (c bench.Cluster, err error) {
 			return c, err
 		}
 	}
+	f.Term.UsesAPIKey = c.APIKey != ""
 	if c.APIKey == "" && c.Admin == nil {
 		return c, cli.Fail(cli.ExitNotAuthorised, errNoBenchKey)
 	}
@@ -219,17 +220,17 @@ func benchNotes(r *bench.Result) string {
 	}
 	fmt.Fprintf(&b, "errors    %s\n", countsText(kinds, sums))
 	if r.Unsent > 0 {
-		fmt.Fprintf(&b, "unsent    %d requests were due and no connection was free: the rate is too high\n", r.Unsent)
+		fmt.Fprintf(&b, "unsent    %d scheduled requests found no free connection; lower --rate or raise --connections\n", r.Unsent)
 	}
 	if r.ServerNodes > 0 {
 		fmt.Fprintf(&b, "CPU       %.1f µs per request on %d of %d nodes, %.1f µs in this program\n",
 			r.ServerCPUMicrosPerRequest, r.ServerNodes, r.NodesAsked, r.GeneratorCPUMicrosPerRequest)
 		fmt.Fprintf(&b, "memory    %s in the largest node\n", words.Size(r.ServerMaxRSSBytes))
 	} else {
-		fmt.Fprintf(&b, "CPU       %.1f µs per request in this program; no node reports its own\n",
+		fmt.Fprintf(&b, "CPU       %.1f µs per request in this program; no node reported its CPU time\n",
 			r.GeneratorCPUMicrosPerRequest)
 	}
-	changes := "all the time"
+	changes := "for the whole run"
 	if r.LeaderChanges > 0 {
 		changes = "at the end, after " + cli.Count(int(r.LeaderChanges), "change")
 	}

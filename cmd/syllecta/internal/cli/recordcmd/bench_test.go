@@ -52,7 +52,7 @@ func TestBench(t *testing.T) {
 	out, errText, code = program.Run(t, environ, moment...)
 	checkEqual(t, "exit code", code, cli.ExitOK)
 	checkEqual(t, "stderr", errText, "")
-	checkContains(t, "stdout", out, "leader    "+node.URL+", all the time")
+	checkContains(t, "stdout", out, "leader    "+node.URL+", for the whole run")
 }
 
 // TestBenchFailures has a node that refuses the whole load, and one that redirects to a stranger.
@@ -71,7 +71,7 @@ func TestBenchFailures(t *testing.T) {
 		message string
 	}{
 		node.URL:     {cli.ExitFailure, "no request succeeded"},
-		stranger.URL: {cli.ExitUsage, "http://stranger.test; name it with --server too"},
+		stranger.URL: {cli.ExitUsage, "http://stranger.test; add it to --server"},
 	} {
 		environ := map[string]string{"SYLLECTA_SERVER": url, "SYLLECTA_API_KEY": "ck_fake_key_of_the_bench"}
 		_, errText, code := program.Run(t, environ, "bench", "claim", "--connections=1", "--duration=100ms", "--warm-up=0s")
@@ -104,7 +104,7 @@ all            1.50  1.00  2.00  3.26  4.00   5.00
 
 outcomes  locked 24000, in progress 1000, released 24000
 errors    busy? 1, no_leader 2
-unsent    12 requests were due and no connection was free: the rate is too high
+unsent    12 scheduled requests found no free connection; lower --rate or raise --connections
 CPU       51.3 µs per request on 2 of 3 nodes, 12.3 µs in this program
 memory    71 MB in the largest node
 leader    http://10.0.0.1:4000, at the end, after 1 change
@@ -117,7 +117,7 @@ leader    http://10.0.0.1:4000, at the end, after 1 change
 	r.Errors = nil
 	got := benchText((&cli.Terminal{}), r)
 	for _, want := range []string{
-		"12.3 µs per request in this program; no node", "4000, all the time\n", "errors    none\n",
+		"12.3 µs per request in this program; no node", "4000, for the whole run\n", "errors    none\n",
 	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("got\n%s\nwithout %q", got, want)
@@ -131,19 +131,19 @@ func TestBenchRefusals(t *testing.T) {
 	environ := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_API_KEY": "ck_fake_key_of_the_bench"}
 	for args, want := range map[string]string{
 		"":                                    "bench needs a scenario",
-		"nothing":                             `scenario "nothing" is not known; it must be one of claim, complete, replay`,
-		"claim --connections 0":               "--connections: 0 is not allowed; it must be from 1 to 10000",
-		"claim --rate -1":                     "--rate: -1 is not allowed; it must be from 0 to 1e+06",
-		"claim --rate NaN":                    "--rate: NaN is not allowed",
-		"claim --duration 1ms":                "--duration: 1ms is not allowed; it must be from 100ms to 24h0m0s",
-		"claim --warm-up -1s":                 "--warm-up: -1s is not allowed; it must be from 0s",
-		"claim --timeout 10ms":                "--timeout: 10ms is not allowed; it must be from 1s to 5m0s",
-		"claim --key-bytes 23":                "--key-bytes: 23 is not allowed; it must be from 24 to 512",
-		"complete --body-bytes 1":             "--body-bytes: 1 is not allowed; it must be from 2 to 1048576",
-		"replay --keys -4":                    "--keys: -4 is not allowed; it must be from 1 to 10000000",
-		"batch --batch-size 257":              "--batch-size: 257 is not allowed; it must be from 1 to 256",
-		"claim --ttl-seconds 71":              "--ttl-seconds: 71 is not allowed; it must be from 72 to ",
-		"claim --scope=":                      "--scope: its length: 0 is not allowed; it must be from 1 to 128",
+		"nothing":                             `unknown scenario "nothing"; use one of claim, complete, replay`,
+		"claim --connections 0":               "--connections: invalid value 0; it must be from 1 to 10000",
+		"claim --rate -1":                     "--rate: invalid value -1; it must be from 0 to 1e+06",
+		"claim --rate NaN":                    "--rate: invalid value NaN",
+		"claim --duration 1ms":                "--duration: invalid value 1ms; it must be from 100ms to 24h0m0s",
+		"claim --warm-up -1s":                 "--warm-up: invalid value -1s; it must be from 0s",
+		"claim --timeout 10ms":                "--timeout: invalid value 10ms; it must be from 1s to 5m0s",
+		"claim --key-bytes 23":                "--key-bytes: invalid value 23; it must be from 24 to 512",
+		"complete --body-bytes 1":             "--body-bytes: invalid value 1; it must be from 2 to 1048576",
+		"replay --keys -4":                    "--keys: invalid value -4; it must be from 1 to 10000000",
+		"batch --batch-size 257":              "--batch-size: invalid value 257; it must be from 1 to 256",
+		"claim --ttl-seconds 71":              "--ttl-seconds: invalid value 71; it must be from 72 to ",
+		"claim --scope=":                      "length of --scope: invalid value 0; it must be from 1 to 128",
 		"claim --server localhost":            `server: "localhost" is not allowed`,
 		"claim --api-key-file " + t.TempDir(): "API key file",
 		"claim --ca-file none":                "CA file: ",

@@ -66,7 +66,7 @@ Exit codes, in addition to those of COMMAND:
 			// Refuse an empty --reconcile. The shell would exit with 0 for the empty command, and exit code 0 from
 			// --reconcile means that the work is done.
 			if cmd.Flags().Changed("reconcile") && strings.TrimSpace(f.call.Reconcile) == "" {
-				return cli.Fail(once.ExitFailed, errors.New("--reconcile is empty: give it a command"))
+				return cli.Fail(once.ExitFailed, errors.New("--reconcile must not be empty; specify a shell command"))
 			}
 			if cmd.Flags().Changed("release-exit-codes") {
 				if err := f.parseReleaseExitCodes(); err != nil {
@@ -78,7 +78,7 @@ Exit codes, in addition to those of COMMAND:
 				return cli.Fail(cmp.Or(code, once.ExitFailed), err)
 			}
 			if code != cli.ExitOK {
-				return cli.FailSilently(code, errors.New("the command has failed"))
+				return cli.FailSilently(code, errors.New("the command failed"))
 			}
 			return nil
 		},
@@ -113,7 +113,7 @@ func (f *onceFlags) parseReleaseExitCodes() error {
 	for _, value := range f.releaseExitCodes {
 		codes, ok := parseRange(value, func(code int) bool { return code >= 1 && code <= 255 })
 		if !ok {
-			return fmt.Errorf("--release-exit-codes: %q is not allowed; name codes or ranges from 1 to 255, such as 6,64-78", value)
+			return fmt.Errorf("--release-exit-codes: invalid value %q; use codes or ranges from 1 to 255, such as 6,64-78", value)
 		}
 		f.call.ReleaseExitCodes = append(f.call.ReleaseExitCodes, codes...)
 	}

@@ -108,22 +108,22 @@ func (f *proxyFlags) check() (err error) {
 	case err != nil || !isHTTPURL(f.Upstream):
 		return cli.UsageErrorf("--upstream must be the http or https URL of the service, such as http://127.0.0.1:3000")
 	case f.Upstream.User != nil || f.Upstream.RawQuery != "" || f.Upstream.Fragment != "":
-		return cli.UsageErrorf("--upstream must have no user, query or fragment")
+		return cli.UsageErrorf("--upstream must not contain credentials, a query or a fragment")
 	case f.Scope == "" || len(f.Scope) > fsm.MaxScopeBytes:
 		return cli.UsageErrorf("--scope is required: a name of 1 to %d bytes, such as payments", fsm.MaxScopeBytes)
 	case (f.PrincipalHeader == "") == (f.PrincipalCookie == ""):
-		return cli.UsageErrorf("name either --principal-header or --principal-cookie, " +
+		return cli.UsageErrorf("specify exactly one of --principal-header and --principal-cookie, " +
 			"so that a saved response never reaches another caller")
 	case !isToken(f.PrincipalHeader + f.PrincipalCookie):
 		return cli.UsageErrorf("--principal-header and --principal-cookie take only a name, such as Authorization or PHPSESSID")
 	case len(f.Methods) == 0 || slices.ContainsFunc(f.Methods, func(method string) bool { return !isToken(method) }):
-		return cli.UsageErrorf("--methods must name HTTP methods, such as POST,PATCH")
+		return cli.UsageErrorf("--methods must list HTTP methods, such as POST,PATCH")
 	case f.Lease.Milliseconds() < fsm.MinLeaseMs || f.Lease.Milliseconds() > fsm.MaxLeaseMs:
-		return cli.UsageErrorf("--lease: %s is not allowed; it must be 1s to 24h", f.Lease)
+		return cli.UsageErrorf("--lease: invalid value %s; it must be from 1s to 24h", f.Lease)
 	case f.Wait < 0 || f.TTL < 0 || f.DrainTimeout < 0:
 		return cli.UsageErrorf("--wait, --ttl and --drain-timeout must not be negative")
 	case f.Timeout <= 0:
-		return cli.UsageErrorf("--timeout must be more than 0")
+		return cli.UsageErrorf("--timeout: invalid value %s; it must be greater than 0", f.Timeout)
 	}
 
 	for i, origin := range f.AllowOrigins {
@@ -143,7 +143,7 @@ func isHTTPURL(u *url.URL) bool {
 func (f *proxyFlags) checkReleaseStatuses() (err error) {
 	switch {
 	case !f.AtMostOnce && f.releaseStatusesSet:
-		return cli.UsageErrorf("--release-statuses has no effect with --at-most-once=false; leave one of them out")
+		return cli.UsageErrorf("--release-statuses has no effect with --at-most-once=false; remove one of the two flags")
 	case !f.AtMostOnce:
 		return nil
 	case !f.releaseStatusesSet:
@@ -155,7 +155,7 @@ func (f *proxyFlags) checkReleaseStatuses() (err error) {
 	}
 	namesServerError := slices.ContainsFunc(f.ReleaseStatuses, isServerError)
 	if f.KeepServerErrors && namesServerError {
-		return cli.UsageErrorf("--release-statuses names a 5xx, but --keep-server-errors saves every 5xx; leave one of them out")
+		return cli.UsageErrorf("--release-statuses cannot include a 5xx status with --keep-server-errors, which saves every 5xx response")
 	}
 	return nil
 }
@@ -180,7 +180,7 @@ func parseReleaseStatuses(values []string) ([]int, error) {
 		named, ok := parseRange(value, allowed)
 		if !ok {
 			return nil, cli.UsageErrorf(
-				"--release-statuses: %q is not allowed; name 408, or statuses or ranges from 500 to 599, such as 520-529", value)
+				"--release-statuses: invalid value %q; use 408, or statuses or ranges from 500 to 599, such as 520-529", value)
 		}
 		statuses = append(statuses, named...)
 	}
@@ -199,10 +199,10 @@ func (f *proxyFlags) serve(ctx context.Context) error {
 		return err
 	}
 	if f.AtMostOnce && !f.releaseStatusesSet {
-		f.Logger.Warn("these statuses free a key, so a service that responds with one after its timeout may do the work twice; "+
-			"name the safe statuses with --release-statuses, or none with --release-statuses=", "statuses", f.ReleaseStatuses)
+		f.Logger.Warn("these statuses release the key by default, so the work may run twice if the service returns one after its own timeout; "+
+			"list the safe statuses in --release-statuses, or pass --release-statuses= if there are none", "statuses", f.ReleaseStatuses)
 	}
-	stopHandling := hangup.Handle(func() { f.Logger.Info("got SIGHUP; going on; a new API key or CA needs a restart") })
+	stopHandling := hangup.Handle(func() { f.Logger.Info("ignored SIGHUP; restart the proxy to load a new API key or CA") })
 	defer stopHandling()
 	p, err := proxy.New(c, f.Config)
 	if err != nil {

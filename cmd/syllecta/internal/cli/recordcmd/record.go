@@ -54,7 +54,7 @@ func addState(cmd *cobra.Command, state *string, flag, usage string, others ...s
 	cli.OfferChoices(cmd, flag, allowed)
 	cmd.PreRunE = func(*cobra.Command, []string) error {
 		if !slices.Contains(allowed, *state) {
-			return cli.UsageErrorf("--%s: %q is not allowed; it must be %s", flag, cli.Shorten(*state), words.OneOf(allowed))
+			return cli.UsageErrorf("--%s: invalid value %q; it must be %s", flag, cli.Shorten(*state), words.OneOf(allowed))
 		}
 		return nil
 	}
@@ -78,7 +78,7 @@ func newRecordShow(f *cli.TenantFlags) *cobra.Command {
 }
 
 func noRecord(args []string) error {
-	return cli.Fail(cli.ExitNotFound, fmt.Errorf("the scope %q has no record with the key %q%s", args[0], args[1], spaceHint(args[1])))
+	return cli.Fail(cli.ExitNotFound, fmt.Errorf("no record with key %q in scope %q%s", args[1], args[0], spaceHint(args[1])))
 }
 
 func printRecord(t *cli.Terminal, found *types.RecordState) error {
@@ -170,7 +170,7 @@ has just taken over the key keeps its lock. Use --if-state to complete a record 
 		result.IfState = state
 		done, err := c.CompleteRecord(ctx, result)
 		return f.Print(done, err, func() error {
-			return f.Term.Say("%s is completed: callers get this result until %s", args[1], done.ExpiresAt)
+			return f.Term.Say("completed %s; callers receive this result until %s", args[1], done.ExpiresAt)
 		})
 	})
 	return cmd
@@ -189,7 +189,7 @@ func readBody(in io.Reader, name string) ([]byte, error) {
 	body, err := input.Read(in, fsm.MaxBodyBytes)
 	switch {
 	case errors.Is(err, input.ErrTooLong):
-		return nil, fmt.Errorf("%s has more than %d bytes", name, fsm.MaxBodyBytes)
+		return nil, fmt.Errorf("%s is larger than the limit of %d bytes", name, fsm.MaxBodyBytes)
 	case err != nil:
 		return nil, fmt.Errorf("%s: %w", name, err)
 	}
@@ -197,7 +197,7 @@ func readBody(in io.Reader, name string) ([]byte, error) {
 	err = json.Unmarshal(body, new(json.RawMessage))
 	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
 		line := 1 + bytes.Count(body[:max(syntax.Offset-1, 0)], []byte("\n"))
-		return nil, fmt.Errorf("%s is not JSON, in which a text needs quotes: line %d: %w", name, line, syntax)
+		return nil, fmt.Errorf("%s is not valid JSON (a string needs double quotes): line %d: %w", name, line, syntax)
 	}
 	return body, nil
 }
@@ -221,7 +221,7 @@ has just taken over the key keeps its lock. Use --if-state to delete a record in
 			return err
 		}
 		done, err := c.DeleteRecord(ctx, types.RecordName{Scope: args[0], Key: args[1], IfState: state})
-		return f.Print(done, err, func() error { return f.Term.Say("%s is deleted: the next caller does the work again", args[1]) })
+		return f.Print(done, err, func() error { return f.Term.Say("deleted %s; the next caller will do the work again", args[1]) })
 	})
 	return cmd
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // eraseAgain is a warning for users who would run `record erase` again just to see the progress.
-const eraseAgain = "once a deletion has ended, the same command begins a new one, which also removes the results saved since"
+const eraseAgain = "if the deletion has finished, running the command again starts a new one, which also deletes results saved in the meantime"
 
 func newRecordErase(f *cli.TenantFlags) *cobra.Command {
 	var which types.NewDeletion
@@ -40,9 +40,9 @@ deletion, which also removes the results saved since the first one.`,
 		which.Scope = args[0]
 		switch {
 		case which.All && cmd.Flags().Changed("prefix"), !which.All && which.Prefix == "":
-			return cli.UsageErrorf("give either --prefix with some text, or --all for the whole scope")
+			return cli.UsageErrorf("specify either a non-empty --prefix, or --all for the whole scope")
 		case len(which.Prefix) > fsm.MaxKeyBytes:
-			return cli.UsageErrorf("--prefix: it has %d bytes, and a key has at most %d", len(which.Prefix), fsm.MaxKeyBytes)
+			return cli.UsageErrorf("--prefix is %d bytes long, but the maximum key length is %d", len(which.Prefix), fsm.MaxKeyBytes)
 		}
 		if which.DryRun || !yes {
 			trial := which
@@ -68,7 +68,7 @@ func eraseQuestion(plan *types.Deletion) cli.Question {
 	return cli.Question{
 		Stakes:    cli.DeletedText(plan) + " would be deleted",
 		Prompt:    planText(plan) + "The next caller of a deleted key does the work again.",
-		Unchanged: "nothing is deleted",
+		Unchanged: "nothing was deleted",
 	}
 }
 
@@ -87,6 +87,6 @@ func keptLocksText(x *types.Deletion) string {
 	if x.KeptLocks == 0 {
 		return ""
 	}
-	return "not deleted: " + cli.Count(x.KeptLocks, "live lock") + "; run the command again when that work has ended,\n" +
-		"which also removes the results saved since\n"
+	return "not deleted: " + cli.Count(x.KeptLocks, "active lock") + "; run the command again after that work has finished,\n" +
+		"which also deletes results saved in the meantime\n"
 }

@@ -38,7 +38,7 @@ func checkRecordFilter(cmd *cobra.Command, query *types.LockQuery) error {
 	}
 	switch {
 	case cmd.Flags().Changed("status") && query.Status == "":
-		return cli.UsageErrorf("--status: it must not be empty")
+		return cli.UsageErrorf("--status must not be empty")
 	case cmd.Flags().Changed("state"): // keep the user's choice
 	case query.Status != "":
 		query.State = "completed"

@@ -34,7 +34,7 @@ middleware. To search such a scope, specify it with --scope.`,
 	cmd.RunE = f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
 		key := args[0]
 		if key == "" {
-			return cli.UsageErrorf("the key is empty")
+			return cli.UsageErrorf("the key must not be empty")
 		}
 		all := &types.LockList{Records: []types.Lock{}, Completed: []types.CompletedRecord{}}
 		var notes strings.Builder
@@ -53,7 +53,7 @@ middleware. To search such a scope, specify it with --scope.`,
 				return f.WithHint(err)
 			}
 			if more {
-				fmt.Fprintf(&notes, "note: there may be more; record list --state any --%s %q has all\n", search.flag, key)
+				fmt.Fprintf(&notes, "note: there may be more matches; list them all with: syllecta record list --state any --%s %q\n", search.flag, key)
 			}
 		}
 		if len(all.Records)+len(all.Completed) == 0 {
@@ -98,7 +98,7 @@ func addFound(ctx context.Context, c *client.Client, query types.LockQuery, all 
 }
 
 func keyNotFound(key string) error {
-	return cli.Fail(cli.ExitNotFound, fmt.Errorf("no key is %q or begins with it%s", key, spaceHint(key)))
+	return cli.Fail(cli.ExitNotFound, fmt.Errorf("no key equals or starts with %q%s", key, spaceHint(key)))
 }
 
 // spaceHint suggests the trimmed key if a key has spaces around it, as a pasted key may. For any other key it returns "".

@@ -48,7 +48,7 @@ func TestEmptyListSaysWhatWasSearched(t *testing.T) {
 	node := clitest.NewNode(t, func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, `{"records":[]}`) })
 	env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
 	for flags, want := range map[string]string{
-		"--scope orders": "note: only lapsed locks were searched, and none was found; to include held locks and saved results, " +
+		"--scope orders": "note: only lapsed locks were searched, and none was found; to include active locks and saved results, " +
 			"run: syllecta record list --state any --scope orders --tenant shop\n",
 		"--state lapsed": "",
 		"--json":         "",

@@ -28,7 +28,7 @@ func printPage(t *cli.Terminal, w table.Writer, cursor string) error {
 	if err := t.PrintTable(w); err != nil || cursor == "" {
 		return err
 	}
-	_, err := fmt.Fprintf(t.Err, "note: there may be more; go on with --cursor %s\n", cli.Printable(cursor))
+	_, err := fmt.Fprintf(t.Err, "note: there may be more; continue with --cursor %s\n", cli.Printable(cursor))
 	return err
 }
 
@@ -74,7 +74,7 @@ default, and continues until it has found --limit matches.`,
 			}
 			foundNothing := len(page.Records) == 0 && page.Cursor == "" && query.Cursor == ""
 			if foundNothing && !cmd.Flags().Changed("state") {
-				f.Term.Note("only lapsed locks were searched, and none was found; to include held locks and saved results, run: " +
+				f.Term.Note("only lapsed locks were searched, and none was found; to include active locks and saved results, run: " +
 					f.WithTenant(listInAnyState(cmd)))
 			}
 			return nil
@@ -95,7 +95,7 @@ func listInAnyState(cmd *cobra.Command) string {
 }
 
 func lockTable(t *cli.Terminal, locks []types.Lock) table.Writer {
-	w := t.NewTable("SCOPE", "KEY", "STATE", "FENCE", "LOCKED", "END OF LEASE", "OWNER")
+	w := t.NewTable("SCOPE", "KEY", "STATE", "FENCE", "LOCKED", "LEASE EXPIRES", "OWNER")
 	for _, l := range locks {
 		w.AppendRow(cli.Row(l.Scope, l.Key, l.State, fenceText(l.Fence), l.LockedAt.String(), l.LeaseEndsAt.String(), l.Owner))
 	}

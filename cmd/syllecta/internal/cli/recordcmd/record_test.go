@@ -22,7 +22,7 @@ func TestRecordVerbs(t *testing.T) {
 		scopes  = "GET /v1/admin/tenants/shop/scopes?limit=100"
 		later   = "GET /v1/admin/tenants/shop/scopes?cursor=a&limit=100"
 		held    = "the record is locked, but --if-state is lapsed; nothing was changed"
-		none    = `the scope "s" has no record with the key "none"`
+		none    = `no record with key "none" in scope "s"`
 	)
 	get := func(key string, then ...string) []string {
 		return append([]string{"GET" + record + "?key=" + key + "&scope=s"}, then...)
@@ -48,11 +48,11 @@ func TestRecordVerbs(t *testing.T) {
 		raced:                             clitest.Problem(409, "conflict"),
 	}
 	for _, c := range []clitest.Case{
-		{"list", []string{list, next}, "SCOPE  KEY  STATE   FENCE  LOCKED  END OF LEASE  OWNER\ns      cut  lapsed  7\n",
-			"note: there may be more; go on with --cursor b", cli.ExitOK},
+		{"list", []string{list, next}, "SCOPE  KEY  STATE   FENCE  LOCKED  LEASE EXPIRES  OWNER\ns      cut  lapsed  7\n",
+			"note: there may be more; continue with --cursor b", cli.ExitOK},
 		{"list --state completed --scope s --prefix a", []string{done}, "SCOPE  KEY    STATUS  SAVED  EXPIRES  FENCE  TAKEOVERS  OWNER\n" +
 			"s      a\ufffd[2J  201                     7      0          me\ns      ab     200\n", "", cli.ExitOK},
-		{"scopes", []string{scopes, later}, "SCOPE\ns\ufffd\n", "note: there may be more; go on with --cursor b", cli.ExitOK},
+		{"scopes", []string{scopes, later}, "SCOPE\ns\ufffd\n", "note: there may be more; continue with --cursor b", cli.ExitOK},
 		{"show s won", get("won"), "FIELD      VALUE\nstate      completed\nstatus     200\nheaders    {}\nowner      me\ufffd\nfence      7\ntakeovers  2\nnote       may have run 3 times\n\n1\n", "", cli.ExitOK},
 		{"find a", []string{find("key=a"), find("idempotencyKey=a"), find("cursor=b&idempotencyKey=a"), find("prefix=a")},
 			"SCOPE  KEY   STATE      LOCKED OR SAVED  OWNER  FENCE  NOTE\nt      a     completed                   me     7      may have run twice\n" +
@@ -62,14 +62,14 @@ func TestRecordVerbs(t *testing.T) {
 		{"show s none", get("none"), "", none, cli.ExitNotFound},
 		{"complete s cut --body-file " + clitest.WriteFile(t, `{"a": 1.0}`, 0o644),
 			get("cut", "PUT"+record+` {"scope":"s","key":"cut","status":200,"ifState":"lapsed","body":{"a": 1.0}}`),
-			"cut is completed: callers get this result until " + at + "\n", "", cli.ExitOK},
-		{"complete s cut --body-file -", nil, "", "--body-file: - is not JSON, in which a text needs quotes: line 1: unexpected end of JSON input; nothing was saved", cli.ExitUsage},
+			"completed cut; callers receive this result until " + at + "\n", "", cli.ExitOK},
+		{"complete s cut --body-file -", nil, "", "--body-file: - is not valid JSON (a string needs double quotes): line 1: unexpected end of JSON input; nothing was saved", cli.ExitUsage},
 		{"complete s held", get("held"), "", held, cli.ExitConflict},
 		{"complete s none", get("none"), "", none, cli.ExitNotFound},
-		{"delete s cut", get("cut", deleted), "cut is deleted: the next caller does the work again\n", "", cli.ExitOK},
+		{"delete s cut", get("cut", deleted), "deleted cut; the next caller will do the work again\n", "", cli.ExitOK},
 		{"delete s held", get("held"), "", held, cli.ExitConflict},
 		{"delete s held --if-state locked", get("held", raced), "", "it cannot be (conflict)", cli.ExitConflict},
-		{"delete s held --if-state=", nil, "", `--if-state: "" is not allowed; it must be lapsed, locked or completed`, cli.ExitUsage},
+		{"delete s held --if-state=", nil, "", `--if-state: invalid value ""; it must be lapsed, locked or completed`, cli.ExitUsage},
 	} {
 		c.Args = "record " + c.Args + " --tenant shop"
 		program.Check(t, c, answers)
@@ -79,9 +79,9 @@ func TestRecordVerbs(t *testing.T) {
 func TestKeyNotFoundOffersTheTrimmedKey(t *testing.T) {
 	t.Parallel()
 	for err, want := range map[error]string{
-		keyNotFound("a b"):            `no key is "a b" or begins with it`,
-		keyNotFound("a "):             `no key is "a " or begins with it; spaces are part of a key, so try "a"`,
-		noRecord([]string{"s", " a"}): `the scope "s" has no record with the key " a"; spaces are part of a key, so try "a"`,
+		keyNotFound("a b"):            `no key equals or starts with "a b"`,
+		keyNotFound("a "):             `no key equals or starts with "a "; spaces are part of a key, so try "a"`,
+		noRecord([]string{"s", " a"}): `no record with key " a" in scope "s"; spaces are part of a key, so try "a"`,
 	} {
 		if err.Error() != want {
 			t.Errorf("got %q, want %q", err, want)

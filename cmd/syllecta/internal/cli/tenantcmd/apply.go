@@ -51,7 +51,7 @@ with 2.`,
 	cmd.Flags().DurationVar(&o.Wait, "wait", time.Minute, "maximum `time` to wait for a cluster that is starting or has no leader")
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, args []string) error {
 		if o.Wait < 0 {
-			return cli.UsageErrorf("--wait: %s is not allowed; it must be a time such as 30s", o.Wait)
+			return cli.UsageErrorf("--wait: invalid value %s; it must be a duration such as 30s", o.Wait)
 		}
 		file, err := readSetup(t, args[0])
 		if err != nil {
@@ -112,7 +112,7 @@ func printFaults(t *cli.Terminal, name string, faults apply.Faults) error {
 	for _, f := range faults {
 		fmt.Fprintln(t.Err, cli.Printable(fmt.Sprintf("%s:%d: %s", name, f.Line, f.Text)))
 	}
-	return cli.UsageErrorf("the file has %s; nothing was changed", cli.Count(len(faults), "fault"))
+	return cli.UsageErrorf("the file has %s; nothing was changed", cli.Count(len(faults), "error"))
 }
 
 // applied is the output of apply.
@@ -155,7 +155,7 @@ func (a *applied) text(complete bool) string {
 	switch {
 	case !complete:
 	case counts["none"] == len(a.Results) && extras > 0:
-		line("The cluster has all that is in the file, and %s more; nothing was changed.", cli.Count(extras, "thing"))
+		line("The cluster matches the file, except for %s not in the file; nothing was changed.", cli.Count(extras, "item"))
 	case counts["none"] == len(a.Results):
 		line("The cluster matches the file; nothing was changed.")
 	case a.DryRun:

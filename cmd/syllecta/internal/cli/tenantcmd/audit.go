@@ -61,7 +61,7 @@ func newAuditList(f *cli.AdminFlags) *cobra.Command {
 	cli.CompleteFlag(cmd, "key", cobra.NoFileCompletions)
 	cmd.RunE = f.AsAdmin(func(ctx context.Context, c *client.Client, _ []string) error {
 		if cmd.Flags().Changed("key") && key == "" {
-			return cli.UsageErrorf("--key: it must not be empty")
+			return cli.UsageErrorf("--key must not be empty")
 		}
 		if err := cmp.Or(cli.InRange("after", after, 0, maxAuditSeq), cli.InRange("limit", limit, 1, maxAuditLimit)); err != nil {
 			return err
@@ -101,7 +101,7 @@ func walkAuditOfKey(ctx context.Context, c *client.Client, key string, after int
 		for i := range page.Entries {
 			e := &page.Entries[i]
 			if int64(e.Seq) <= after {
-				return nil, fmt.Errorf("the audit log has entry %d after entry %d", e.Seq, after)
+				return nil, fmt.Errorf("the audit log is out of order: entry %d follows entry %d", e.Seq, after)
 			}
 			after = int64(e.Seq)
 			if err := see(e); err != nil {
@@ -134,10 +134,10 @@ func printAudit(t *cli.Terminal, page *types.AuditPage, byKey bool) error {
 		return err
 	}
 	if byKey {
-		t.Note(fmt.Sprintf("there are more; go on with the same --key and --after %d", page.Next))
+		t.Note(fmt.Sprintf("there are more entries; continue with the same --key and --after %d", page.Next))
 		return nil
 	}
-	_, err := fmt.Fprintf(t.Err, "note: there are %d entries in all; go on with: syllecta audit list --after %d\n",
+	_, err := fmt.Fprintf(t.Err, "note: there are %d entries in total; continue with: syllecta audit list --after %d\n",
 		page.Total, page.Next)
 	return err
 }
@@ -193,7 +193,7 @@ hash afterward.`,
 		expected, ok := parseAuditHash(expect)
 		isExpected := cmd.Flags().Changed("expect")
 		if isExpected && !ok {
-			return cli.UsageErrorf("--expect: %q is not allowed; it must be a hash of 64 hexadecimal digits", cli.Shorten(expect))
+			return cli.UsageErrorf("--expect: invalid value %q; it must be a hash of 64 hexadecimal digits", cli.Shorten(expect))
 		}
 		v, err := verifyAudit(ctx, c, expected)
 		if err != nil {
@@ -202,7 +202,7 @@ hash afterward.`,
 		if !isExpected {
 			v.ExpectedAt = nil
 		} else if v.ExpectedAt == nil {
-			return fmt.Errorf("none of the %d entries of the audit log has the hash %s: the log was rewritten or cut off",
+			return fmt.Errorf("none of the %d audit log entries has the hash %s; the log was rewritten or truncated",
 				v.Entries, expected)
 		}
 		return f.Print(v, nil, func() error { return printVerdict(f.Term, v) })
@@ -214,7 +214,7 @@ hash afterward.`,
 const auditPasses = 3
 
 // errBrokenChain means that an entry has a wrong hash.
-var errBrokenChain = errors.New("does not follow from the ones before")
+var errBrokenChain = errors.New("breaks the hash chain")
 
 // verifyAudit verifies the audit log. Deleting a tenant gives the log new hashes, and if that happens between two pages, the
 // chain looks broken. So after a broken chain, verifyAudit reads the last good entry again, and starts over if its hash has
@@ -227,15 +227,15 @@ func verifyAudit(ctx context.Context, c *client.Client, expected auditHash) (aud
 		}
 		again, readErr := c.AuditLog(ctx, types.AuditQuery{After: int64(v.Entries) - 1, Limit: 1})
 		if readErr != nil {
-			return v, fmt.Errorf("%w; a tenant's deletion may be the cause, but entry %d cannot be read again: %v",
+			return v, fmt.Errorf("%w; a tenant deletion may be the cause, but rereading entry %d failed: %v",
 				err, v.Entries, readErr)
 		}
 		if len(again.Entries) == 0 || again.Entries[0].Hash == v.LastHash.String() {
 			return v, err
 		}
 	}
-	return auditVerdict{}, fmt.Errorf("the audit log is not verified: it got new hashes during each of %d readings, "+
-		"as it does when a tenant is deleted; run the command again", auditPasses)
+	return auditVerdict{}, fmt.Errorf("cannot verify the audit log: its hashes changed during each of %d attempts, "+
+		"which happens when a tenant is deleted; run the command again", auditPasses)
 }
 
 // followAuditChain reads the log and recomputes its chain of hashes. After an error, v describes the log up to the last good
@@ -262,16 +262,16 @@ func followAuditChain(ctx context.Context, c *client.Client, expected auditHash)
 		return nil
 	})
 	if err == nil && v.Entries != last.Total {
-		err = fmt.Errorf("the audit log was changed: it has %d entries, and the node reports %d", v.Entries,
+		err = fmt.Errorf("the audit log was changed: it has %d entries, but the node reports %d", v.Entries,
 			last.Total)
 	}
 	return v, err
 }
 
 func printVerdict(t *cli.Terminal, v auditVerdict) error {
-	text := fmt.Sprintf("entries: %d, and every hash follows from the ones before\nlast hash: %s", v.Entries, v.LastHash)
+	text := fmt.Sprintf("entries: %d; the hash chain is intact\nlast hash: %s", v.Entries, v.LastHash)
 	if v.ExpectedAt != nil {
-		text += fmt.Sprintf("\nup to entry %d the log is what it was when that hash was the last", *v.ExpectedAt)
+		text += fmt.Sprintf("\nentry %d has the expected hash, so the log is unchanged up to that entry", *v.ExpectedAt)
 	}
 	_, err := fmt.Fprintln(t.Out, text)
 	return err
@@ -307,7 +307,7 @@ func chainedHash(e *types.AuditEntry, previous auditHash) (auditHash, error) {
 	}
 	hash, err := entry.ChainHash(previous)
 	if err == nil && auditHash(hash) != claimed {
-		err = fmt.Errorf("its hash is %s and should be %s", claimed, auditHash(hash))
+		err = fmt.Errorf("its hash is %s, but should be %s", claimed, auditHash(hash))
 	}
 	return hash, err
 }

@@ -105,7 +105,7 @@ func TestAuditList(t *testing.T) {
 		{"audit list", []string{"GET /v1/admin/audit?limit=100", "GET /v1/admin/audit?after=2&limit=98"},
 			header + first + second, "", cli.ExitOK},
 		{"audit list --limit 2", []string{"GET /v1/admin/audit?limit=2"}, header + first + second,
-			"note: there are 3 entries in all; go on with: syllecta audit list --after 2", cli.ExitOK},
+			"note: there are 3 entries in total; continue with: syllecta audit list --after 2", cli.ExitOK},
 		{"audit list --limit 2 --json", []string{"GET /v1/admin/audit?limit=2"},
 			`{"entries":[` + texts[0] + `,` + texts[1] + `],"total":3,"next":2}` + "\n", "", cli.ExitOK},
 		{"audit list --after 1 --limit 1 --json", []string{"GET /v1/admin/audit?after=1&limit=1"},
@@ -113,17 +113,17 @@ func TestAuditList(t *testing.T) {
 		{"audit list --after 7 --json", []string{"GET /v1/admin/audit?after=7&limit=100"},
 			`{"entries":[],"total":3}` + "\n", "", cli.ExitOK},
 		{"audit list --after 8", []string{"GET /v1/admin/audit?after=8&limit=100"}, "",
-			"the audit log has entry 1 after entry 8", cli.ExitFailure},
+			"the audit log is out of order: entry 1 follows entry 8", cli.ExitFailure},
 		{"audit list --after 9", []string{"GET /v1/admin/audit?after=9&limit=100"}, "", "it cannot be (forbidden)", cli.ExitNotAuthorised},
 		{"audit list --after 55 --limit 5000", []string{"GET /v1/admin/audit?after=55&limit=1000"},
 			"SEQ  AT  ACTOR  ROLE  FROM  ACTION  TARGET  CHANGES\n",
-			"note: there are 3 entries in all; go on with: syllecta audit list --after 1", cli.ExitOK},
+			"note: there are 3 entries in total; continue with: syllecta audit list --after 1", cli.ExitOK},
 
-		{"audit list --limit 0", nil, "", "--limit: 0 is not allowed; it must be a whole number from 1 to 100000", cli.ExitUsage},
+		{"audit list --limit 0", nil, "", "--limit: invalid value 0; it must be a whole number from 1 to 100000", cli.ExitUsage},
 		{"audit list --limit 100001", nil, "",
-			"--limit: 100001 is not allowed; it must be a whole number from 1 to 100000", cli.ExitUsage},
+			"--limit: invalid value 100001; it must be a whole number from 1 to 100000", cli.ExitUsage},
 		{"audit list --after 9007199254740992", nil, "",
-			"--after: 9007199254740992 is not allowed; it must be a whole number from 0 to 9007199254740991", cli.ExitUsage},
+			"--after: invalid value 9007199254740992; it must be a whole number from 0 to 9007199254740991", cli.ExitUsage},
 	} {
 		t.Run(c.Args, func(t *testing.T) {
 			t.Parallel()
@@ -148,7 +148,7 @@ func TestAuditListFollowsPages(t *testing.T) {
 		t.Errorf("exit code %d, %d lines, %q", code, strings.Count(out, "\n"), errText)
 	}
 	out, errText, code = program.Run(t, api.Env(), "audit", "verify")
-	if code != cli.ExitOK || !strings.HasPrefix(out, "entries: 2500, ") || errText != "" {
+	if code != cli.ExitOK || !strings.HasPrefix(out, "entries: 2500; ") || errText != "" {
 		t.Errorf("exit code %d, %q, %q", code, out, errText)
 	}
 }
@@ -156,13 +156,13 @@ func TestAuditListFollowsPages(t *testing.T) {
 func TestAuditVerify(t *testing.T) {
 	t.Parallel()
 	log := testAudit(t, 3)
-	const words = ", and every hash follows from the ones before\nlast hash: "
+	const words = "; the hash chain is intact\nlast hash: "
 	last := log[2].Hash
 	zeros := strings.Repeat("0", 64)
 	const asked = "GET /v1/admin/audit?limit=1000"
 	whole := map[string]string{asked: auditAnswer(t, log, 3, 0)}
 	empty := map[string]string{asked: auditAnswer(t, nil, 0, 0)}
-	const upTo, kept = "up to entry %d the log is what it was when that hash was the last\n", "audit verify --expect "
+	const upTo, kept = "entry %d has the expected hash, so the log is unchanged up to that entry\n", "audit verify --expect "
 	for name, c := range map[string]struct {
 		answers map[string]string
 		clitest.Case
@@ -177,13 +177,13 @@ func TestAuditVerify(t *testing.T) {
 		"of the empty log": {whole, clitest.Case{kept + zeros + " --json", []string{asked},
 			`{"entries":3,"lastHash":"` + last + `","expectedAt":0}` + "\n", "", cli.ExitOK}},
 		"another": {whole, clitest.Case{kept + strings.Repeat("a", 64), []string{asked}, "",
-			"none of the 3 entries of the audit log has the hash " + strings.Repeat("a", 64) + ": the log was rewritten or cut off",
+			"none of the 3 audit log entries has the hash " + strings.Repeat("a", 64) + "; the log was rewritten or truncated",
 			cli.ExitFailure}},
 		"no hash": {whole, clitest.Case{kept + "abc", nil, "",
-			`--expect: "abc" is not allowed; it must be a hash of 64 hexadecimal digits`, cli.ExitUsage}},
+			`--expect: invalid value "abc"; it must be a hash of 64 hexadecimal digits`, cli.ExitUsage}},
 		"an empty hash": {whole, clitest.Case{"audit verify --expect=", nil, "",
-			`--expect: "" is not allowed; it must be a hash of 64 hexadecimal digits`, cli.ExitUsage}},
-		"too long": {whole, clitest.Case{kept + zeros + "00", nil, "", `--expect: "` + zeros + `00" is not allowed; ` +
+			`--expect: invalid value ""; it must be a hash of 64 hexadecimal digits`, cli.ExitUsage}},
+		"too long": {whole, clitest.Case{kept + zeros + "00", nil, "", `--expect: invalid value "` + zeros + `00"; ` +
 			`it must be a hash of 64 hexadecimal digits`, cli.ExitUsage}},
 		"no node": {map[string]string{asked: clitest.Problem(403, "forbidden")}, clitest.Case{"audit verify", []string{asked}, "",
 			"it cannot be (forbidden)", cli.ExitNotAuthorised}},
@@ -198,7 +198,7 @@ func TestAuditVerify(t *testing.T) {
 // TestAuditVerifyFindsTampering changes a log in each way that somebody might.
 func TestAuditVerifyFindsTampering(t *testing.T) {
 	t.Parallel()
-	const broken = "entry 2 does not follow from the ones before"
+	const broken = "entry 2 breaks the hash chain"
 	for name, c := range map[string]struct {
 		tamper func([]types.AuditEntry) []types.AuditEntry
 		want   string
@@ -222,12 +222,12 @@ func TestAuditVerifyFindsTampering(t *testing.T) {
 			l[1].Target = "ten_2"
 			rehash(t, &l[1], mustHash(t, l[0].Hash)) // and the one behind it is not
 			return l
-		}, "entry 3 does not follow from the ones before"},
+		}, "entry 3 breaks the hash chain"},
 		"removed":    {func(l []types.AuditEntry) []types.AuditEntry { return slices.Delete(l, 1, 2) }, "entry 2 is missing"},
 		"no first":   {func(l []types.AuditEntry) []types.AuditEntry { return l[1:] }, "entry 1 is missing"},
-		"cut off":    {func(l []types.AuditEntry) []types.AuditEntry { return l[:2] }, "it has 2 entries, and the node reports 3"},
-		"renumbered": {func(l []types.AuditEntry) []types.AuditEntry { l[2].Seq = 2; return l[:3] }, "the audit log has entry 2 after entry 2"},
-		"nothing":    {func([]types.AuditEntry) []types.AuditEntry { return nil }, "it has 0 entries, and the node reports 3"},
+		"cut off":    {func(l []types.AuditEntry) []types.AuditEntry { return l[:2] }, "it has 2 entries, but the node reports 3"},
+		"renumbered": {func(l []types.AuditEntry) []types.AuditEntry { l[2].Seq = 2; return l[:3] }, "the audit log is out of order: entry 2 follows entry 2"},
+		"nothing":    {func([]types.AuditEntry) []types.AuditEntry { return nil }, "it has 0 entries, but the node reports 3"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -259,9 +259,9 @@ func TestAuditVerifyWhileTenantsAreDeleted(t *testing.T) {
 		code        int
 	}{
 		{logs[:2], "audit verify", "last hash: " + logs[1][2].Hash, cli.ExitOK},
-		{logs[:2], "audit verify --expect " + logs[0][1].Hash, "none of the 3 entries", cli.ExitFailure},
-		{logs, "audit verify", "got new hashes during each of 3 readings", cli.ExitFailure},
-		{[][]types.AuditEntry{tampered}, "audit verify", "entry 3 does not follow", cli.ExitFailure},
+		{logs[:2], "audit verify --expect " + logs[0][1].Hash, "none of the 3 audit log entries", cli.ExitFailure},
+		{logs, "audit verify", "hashes changed during each of 3 attempts", cli.ExitFailure},
+		{[][]types.AuditEntry{tampered}, "audit verify", "entry 3 breaks the hash chain", cli.ExitFailure},
 	} {
 		var passes atomic.Int64
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -60,7 +60,12 @@ func showLink(f *cli.TenantFlags, ctx context.Context, c *client.Client, link ty
 			fmt.Fprintf(f.Term.Err, "cannot open a browser, so open the link yourself: %v\n", err)
 		}
 	}
-	return f.Print(made, err, func() error { return f.Term.PrintText(made.URL + "\n") })
+	return f.Print(made, err, func() error {
+		if !open && cli.IsTerminal(f.Term.Out) { // a script gets only the link, even if it captures both streams
+			f.Term.Announce("Open this link to sign in. It works once, and expires after five minutes.")
+		}
+		return f.Term.PrintText(made.URL + "\n")
+	})
 }
 
 // openInBrowser opens a URL in the browser. The URL is a secret, and other users can see a command line. So the browser gets

@@ -127,6 +127,8 @@ By default, the key has all of its tenant's permissions, and is valid until you 
 		}
 		made, err := c.CreateKey(ctx, spec)
 		return f.Print(made, err, func() error {
+			f.Term.Announce("Created an API key. Save it now, and pass it to your service in SYLLECTA_API_KEY.")
+			// The secret must come last. Scripts take the last match of ck_…, which a name such as slack_bot matches too.
 			if err := printKeys(f.Term, *made); err != nil {
 				return err
 			}
@@ -141,11 +143,11 @@ By default, the key has all of its tenant's permissions, and is valid until you 
 func checkScopes(cmd *cobra.Command, scopes []string) error {
 	for _, scope := range scopes {
 		if !slices.Contains(keyScopes, scope) {
-			return cli.UsageErrorf("--scope: %q is not allowed; it must be %s", cli.Shorten(scope), words.OneOf(keyScopes))
+			return cli.UsageErrorf("--scope: invalid value %q; it must be %s", cli.Shorten(scope), words.OneOf(keyScopes))
 		}
 	}
 	if cmd.Flags().Changed("scope") && len(scopes) == 0 {
-		return cli.UsageErrorf("--scope: it must be %s", words.OneOf(keyScopes))
+		return cli.UsageErrorf("--scope must not be empty; use %s", words.OneOf(keyScopes))
 	}
 	return nil
 }
@@ -164,7 +166,7 @@ func (c *keyCreateFlags) spec(cmd *cobra.Command, now time.Time) (types.NewKey, 
 	}
 	if given("expires-in") {
 		if c.expiresIn < minKeyLife || c.expiresIn > maxKeyLife {
-			return spec, cli.UsageErrorf("--expires-in: %v is not allowed; it must be a time from 1m to 87600h such as 720h",
+			return spec, cli.UsageErrorf("--expires-in: invalid value %v; it must be a duration from 1m to 87600h, such as 720h",
 				c.expiresIn)
 		}
 		spec.ExpiresAt = &types.Time{Time: now.Add(c.expiresIn)}
@@ -172,7 +174,7 @@ func (c *keyCreateFlags) spec(cmd *cobra.Command, now time.Time) (types.NewKey, 
 	if given("expires-at") {
 		at, err := input.Time(c.expiresAt, time.UTC, now)
 		if err != nil {
-			return spec, cli.UsageErrorf("--expires-at: %q is not allowed: %w", cli.Shorten(c.expiresAt), err)
+			return spec, cli.UsageErrorf("--expires-at: invalid value %q: %w", cli.Shorten(c.expiresAt), err)
 		}
 		// input.Time reads a duration such as 30d as a time in the past, but an expiry lies in the future.
 		if lifetime, err := input.Duration(c.expiresAt); err == nil {

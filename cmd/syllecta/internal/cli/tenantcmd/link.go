@@ -59,7 +59,7 @@ that were created during the session remain valid.`,
 			// The user may have pasted the link's URL instead of its id. The URL is a secret, and must not be sent as the
 			// id, because the audit log would keep it.
 			if !strings.HasPrefix(id, "lnk_") {
-				return cli.UsageErrorf("the id of a link begins with lnk_; find it with: syllecta link list")
+				return cli.UsageErrorf("a link ID must start with lnk_; find the ID with: syllecta link list")
 			}
 			list, err := c.SignInLinks(ctx, types.SignInLinkQuery{Tenant: f.Tenant()})
 			if err != nil {
@@ -68,8 +68,8 @@ that were created during the session remain valid.`,
 			done, err := c.EndSignInLink(ctx, id, types.SignInLinkUse{})
 			wasListed := slices.ContainsFunc(list.Links, func(l types.OpenSignInLink) bool { return l.ID == id })
 			if err == nil && !wasListed {
-				fmt.Fprintln(f.Term.Err, "note: this id was not among the open links; "+
-					"check it, unless an API key made the link and nobody has used it")
+				fmt.Fprintln(f.Term.Err, "note: no active link had this ID; "+
+					"check the ID, unless the link was created with an API key and never used")
 			}
 			return f.Print(done, err, func() error { return f.Term.PrintText("revoked " + id + "\n") })
 		}),

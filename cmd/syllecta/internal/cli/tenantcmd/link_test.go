@@ -26,7 +26,7 @@ func TestLinkListAndRevoke(t *testing.T) {
 	if !slices.ContainsFunc(api.Requests, func(r string) bool { return strings.HasPrefix(r, "DELETE /v1/sign-in-links/lnk_1") }) {
 		t.Errorf("sent %q", api.Requests)
 	}
-	if _, errText, _ := program.Run(t, api.Env(), "link", "revoke", "lnk_2"); !strings.Contains(errText, "not among the open links") {
+	if _, errText, _ := program.Run(t, api.Env(), "link", "revoke", "lnk_2"); !strings.Contains(errText, "no active link had this ID") {
 		t.Errorf("an unknown id: %q", errText)
 	}
 	if _, errText, code := program.Run(t, api.Env(), "link", "revoke", "https://shop.example/backoffice/in/x"); code != cli.ExitUsage || strings.Contains(errText, "/in/x") {

@@ -162,7 +162,7 @@ func (s *planSetFlags) check(cmd *cobra.Command) error {
 		}
 	}
 	if cmd.Flags().Changed("on-exceed") && !slices.Contains(onExceedWords, s.onExceed) {
-		return cli.UsageErrorf("--on-exceed: %q is not allowed; it must be %s", cli.Shorten(s.onExceed), words.OneOf(onExceedWords))
+		return cli.UsageErrorf("--on-exceed: invalid value %q; it must be %s", cli.Shorten(s.onExceed), words.OneOf(onExceedWords))
 	}
 	return nil
 }
@@ -222,7 +222,7 @@ the same time, one change can overwrite the other.`,
 // describeChange says whether the plan is new, and which limits have changed.
 func describeChange(before, after *types.Plan, isNew bool) string {
 	if isNew {
-		return fmt.Sprintf("plan %s is new", after.Name)
+		return fmt.Sprintf("created plan %s; assign it to a tenant with: syllecta tenant update SLUG --plan %[1]s", after.Name)
 	}
 	var changes []string
 	for _, l := range planLimits {
@@ -237,9 +237,9 @@ func describeChange(before, after *types.Plan, isNew bool) string {
 			after.OnExceed))
 	}
 	if len(changes) == 0 {
-		return fmt.Sprintf("plan %s had these limits before", after.Name)
+		return fmt.Sprintf("plan %s is unchanged", after.Name)
 	}
-	return fmt.Sprintf("plan %s was changed: %s", after.Name, strings.Join(changes, ", "))
+	return fmt.Sprintf("updated plan %s: %s", after.Name, strings.Join(changes, ", "))
 }
 
 func printPlans(t *cli.Terminal, plans ...types.Plan) error {

@@ -34,7 +34,7 @@ const (
 	goldRow    = "gold  1000              20                   604800           by node" + noEvents
 	heldRow    = "held  no limit          no limit             by node          by node         500, then hold    90          7             no limit      default        default\n"
 
-	planInUse = "tenants have the plan gold; give them another one first"
+	planInUse = "the plan gold is in use; move its tenants to another plan first"
 )
 
 var planAnswers = map[string]string{
@@ -69,26 +69,28 @@ func TestPlanVerbs(t *testing.T) {
 
 		{"plan set gold --monthly-claims 2000", []string{getGold,
 			putPlan("gold", `,"monthlyClaims":2000,"requestsPerSecond":20,"maxTtlSeconds":604800`)},
-			goldHeader + goldRow + "plan gold was changed: monthly-claims from 1000 to 2000\n", "", cli.ExitOK},
+			goldHeader + goldRow + "updated plan gold: monthly-claims from 1000 to 2000\n", "", cli.ExitOK},
 		{"plan set gold --requests-per-second 0 --max-body-bytes 65536 --json", []string{getGold,
 			putPlan("gold", `,"monthlyClaims":1000,"maxTtlSeconds":604800,"maxBodyBytes":65536`)}, gold + "\n", "", cli.ExitOK},
 		{"plan set gold --max-ttl-seconds 0 --max-body-bytes 1", []string{getGold,
-			putPlan("gold", `,"monthlyClaims":1000,"requestsPerSecond":20,"maxBodyBytes":1`)}, goldHeader + goldRow +
-			"plan gold was changed: max-ttl-seconds from 604800 to 0, max-body-bytes from 0 to 1\n", "", cli.ExitOK},
+			putPlan("gold", `,"monthlyClaims":1000,"requestsPerSecond":20,"maxBodyBytes":1`)},
+			goldHeader + goldRow + "updated plan gold: max-ttl-seconds from 604800 to 0, max-body-bytes from 0 to 1\n", "", cli.ExitOK},
 		{"plan set gold --monthly-claims 1000", []string{getGold,
 			putPlan("gold", `,"monthlyClaims":1000,"requestsPerSecond":20,"maxTtlSeconds":604800`)},
-			goldHeader + goldRow + "plan gold had these limits before\n", "", cli.ExitOK},
+			goldHeader + goldRow + "plan gold is unchanged\n", "", cli.ExitOK},
 		{"plan show held", []string{"GET /v1/admin/plans/held"}, goldHeader + heldRow, "", cli.ExitOK},
 		{"plan set held --monthly-claims 3", []string{"GET /v1/admin/plans/held", putPlan("held",
 			`,"monthlyClaims":3,"monthlyEvents":500,"onExceed":"hold","eventRetentionDays":90,"payloadRetentionDays":7`)},
-			goldHeader + heldRow + "plan held was changed: monthly-claims from 0 to 3\n", "", cli.ExitOK},
+			goldHeader + heldRow + "updated plan held: monthly-claims from 0 to 3\n", "", cli.ExitOK},
 		{"plan set held --monthly-events 600 --on-exceed reject --event-retention 0 --payload-retention 8",
 			[]string{"GET /v1/admin/plans/held",
-				putPlan("held", `,"monthlyEvents":600,"onExceed":"reject","payloadRetentionDays":8`)}, goldHeader + heldRow + "plan held was changed: monthly-events from 500 to 600, " +
+				putPlan("held", `,"monthlyEvents":600,"onExceed":"reject","payloadRetentionDays":8`)},
+			goldHeader + heldRow + "updated plan held: monthly-events from 500 to 600, " +
 				"event-retention from 90 to 0, payload-retention from 7 to 8, on-exceed from hold to reject\n", "", cli.ExitOK},
 		{"plan set new --monthly-claims 5", []string{"GET /v1/admin/plans/new",
 			putPlan("new", `,"monthlyClaims":5`)},
-			strings.Replace(goldHeader+goldRow, "gold", "new ", 1) + "plan new is new\n", "", cli.ExitOK},
+			strings.Replace(goldHeader+goldRow, "gold", "new ", 1) +
+				"created plan new; assign it to a tenant with: syllecta tenant update SLUG --plan new\n", "", cli.ExitOK},
 		{"plan set a/b", []string{"GET /v1/admin/plans/a%2Fb", putPlan("a/b", "")}, "",
 			"it cannot be (invalid_field)", cli.ExitUsage},
 		{"plan set broken", []string{"GET /v1/admin/plans/broken"}, "", "it cannot be (internal)", cli.ExitFailure},
@@ -97,7 +99,7 @@ func TestPlanVerbs(t *testing.T) {
 		{"plan set full", []string{"GET /v1/admin/plans/full", putPlan("full", "")}, "",
 			"it cannot be (limit_reached)", cli.ExitConflict},
 		{"plan set early", []string{"GET /v1/admin/plans/early", putPlan("early", "")}, "",
-			"it cannot be (upgrade_pending); see the nodes' versions with: syllecta cluster status", cli.ExitConflict},
+			"it cannot be (upgrade_pending); check the nodes' versions with: syllecta cluster status", cli.ExitConflict},
 
 		{"plan delete gold", []string{"DELETE /v1/admin/plans/gold"}, "plan gold was deleted\n", "", cli.ExitOK},
 		{"plan delete gold --json", []string{"DELETE /v1/admin/plans/gold"}, `{"ok":true}` + "\n", "", cli.ExitOK},
@@ -106,13 +108,13 @@ func TestPlanVerbs(t *testing.T) {
 			"no such thing (not_found); list the plans with: syllecta plan list", cli.ExitNotFound},
 
 		{"plan set gold --monthly-claims -1", nil, "",
-			"--monthly-claims: -1 is not allowed; it must be a whole number from 0 to 9007199254740991", cli.ExitUsage},
+			"--monthly-claims: invalid value -1; it must be a whole number from 0 to 9007199254740991", cli.ExitUsage},
 		{"plan set gold --event-retention 3661", nil, "",
-			"--event-retention: 3661 is not allowed; it must be a whole number from 0 to 3660", cli.ExitUsage},
-		{"plan set gold --on-exceed drop", nil, "", `--on-exceed: "drop" is not allowed; it must be reject or hold`, cli.ExitUsage},
-		{"plan set gold --on-exceed=", nil, "", `--on-exceed: "" is not allowed; it must be reject or hold`, cli.ExitUsage},
+			"--event-retention: invalid value 3661; it must be a whole number from 0 to 3660", cli.ExitUsage},
+		{"plan set gold --on-exceed drop", nil, "", `--on-exceed: invalid value "drop"; it must be reject or hold`, cli.ExitUsage},
+		{"plan set gold --on-exceed=", nil, "", `--on-exceed: invalid value ""; it must be reject or hold`, cli.ExitUsage},
 		{"plan set gold --requests-per-second 1000001", nil, "",
-			"--requests-per-second: 1000001 is not allowed; it must be a whole number from 0 to 1000000", cli.ExitUsage},
+			"--requests-per-second: invalid value 1000001; it must be a whole number from 0 to 1000000", cli.ExitUsage},
 	} {
 		t.Run(c.Args, func(t *testing.T) {
 			t.Parallel()

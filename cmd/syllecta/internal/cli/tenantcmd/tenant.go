@@ -75,7 +75,10 @@ later.`,
 		}
 		spec.Slug = args[0]
 		made, err := c.CreateTenant(ctx, spec)
-		return f.Print(made, err, func() error { return printTenants(f.Term, *made) })
+		return f.Print(made, err, func() error {
+			f.Term.Announce("Created tenant %s. Next, create an API key for it: syllecta key create --tenant %[1]s", made.Slug)
+			return printTenants(f.Term, *made)
+		})
 	})
 	return cmd
 }
@@ -83,10 +86,10 @@ later.`,
 // checkTenant refuses invalid values of --plan, --payload-policy and --monthly-claims.
 func checkTenant(cmd *cobra.Command, plan, policy string, monthlyClaims int64) error {
 	if cmd.Flags().Changed("payload-policy") && !slices.Contains(payloadPolicies, policy) {
-		return cli.UsageErrorf("--payload-policy: %q is not allowed; it must be %s", cli.Shorten(policy), words.OneOf(payloadPolicies))
+		return cli.UsageErrorf("--payload-policy: invalid value %q; it must be %s", cli.Shorten(policy), words.OneOf(payloadPolicies))
 	}
 	if cmd.Flags().Changed("plan") && plan == "" {
-		return cli.UsageErrorf("--plan: it must be the name of a plan, such as %s", unlimitedPlan)
+		return cli.UsageErrorf("--plan must not be empty; specify a plan, such as %s", unlimitedPlan)
 	}
 	return cli.InRange("monthly-claims", monthlyClaims, 0, fsm.MaxMonthlyClaims)
 }
@@ -157,7 +160,7 @@ to new audit log entries.`,
 			return err
 		}
 		if cmd.Flags().Changed("audit-keys") && !slices.Contains(auditKeyForms, auditKeys) {
-			return cli.UsageErrorf("--audit-keys: %q is not allowed; it must be %s", cli.Shorten(auditKeys), words.OneOf(auditKeyForms))
+			return cli.UsageErrorf("--audit-keys: invalid value %q; it must be %s", cli.Shorten(auditKeys), words.OneOf(auditKeyForms))
 		}
 
 		change := types.TenantChange{
@@ -168,11 +171,11 @@ to new audit log entries.`,
 			AuditKeys:     cli.IfGiven(cmd, "audit-keys", &auditKeys),
 		}
 		if change == (types.TenantChange{}) {
-			return cli.UsageErrorf("nothing to change: give --name, --plan, --monthly-claims, --payload-policy or --audit-keys")
+			return cli.UsageErrorf("nothing to change: specify --name, --plan, --monthly-claims, --payload-policy or --audit-keys")
 		}
 		changed, err := c.ForTenant(args[0]).UpdateTenant(ctx, change)
 		if err == nil && change.AuditKeys != nil && cmp.Or(changed.AuditKeys, "plain") != auditKeys {
-			return errors.New("the server has ignored --audit-keys, which needs version 0.6.0; any other change was made")
+			return errors.New("the server ignored --audit-keys, which requires version 0.6.0 or later; any other changes were applied")
 		}
 		return f.Print(changed, err, func() error {
 			noteAuditKeys(f.Term, changed)
@@ -219,7 +222,7 @@ func setTenantStatus(f *cli.AdminFlags, status string) cli.RunE {
 
 func noteAuditKeys(t *cli.Terminal, tenant *types.Tenant) {
 	if tenant.AuditKeys == "hashed" {
-		t.Note("new audit entries of this tenant hold a keyed hash instead of a record's key")
+		t.Note("new audit log entries for this tenant store a keyed hash instead of the record's key")
 	}
 }
 

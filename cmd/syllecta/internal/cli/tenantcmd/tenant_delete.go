@@ -38,7 +38,7 @@ progress. Afterward, you can reuse the tenant's slug, but its ID is never reused
 			return f.WithHint(err)
 		case found.Status != tenantSuspended:
 			return cli.Fail(cli.ExitConflict, fmt.Errorf(
-				"%s is not suspended, and nothing was changed; first run: syllecta tenant suspend %[1]s", found.Slug))
+				"tenant %s is not suspended, so it was not deleted; first run: syllecta tenant suspend %[1]s", found.Slug))
 		default:
 			// Delete by id, because the slug may belong to another tenant by the time that the user has confirmed.
 			name = found.ID
@@ -51,7 +51,7 @@ progress. Afterward, you can reuse the tenant's slug, but its ID is never reused
 		x, err := c.ForTenant(name).DeleteTenant(ctx)
 		x, err = f.Term.AwaitDeletion(ctx, c, x, err, "")
 		return f.Print(x, err, func() error {
-			return f.Term.Say("%s is deleted, with %s; backups keep the data", args[0], cli.DeletedText(x))
+			return f.Term.Say("deleted tenant %s, including %s; existing backups still contain the data", args[0], cli.DeletedText(x))
 		})
 	})
 	return cmd
@@ -59,9 +59,9 @@ progress. Afterward, you can reuse the tenant's slug, but its ID is never reused
 
 func deleteQuestion(tenant *types.Tenant) cli.Question {
 	return cli.Question{
-		Stakes: "deleting " + tenant.Slug + " is for good",
-		Prompt: fmt.Sprintf("This deletes all records, events, sources, keys, usage and audit entries of %s (%s), for good.\n"+
+		Stakes: "deleting " + tenant.Slug + " cannot be undone",
+		Prompt: fmt.Sprintf("This permanently deletes all records, events, sources, API keys, usage and audit log entries of %s (%s).\n"+
 			"Type %[1]s to delete it: ", cli.Printable(tenant.Slug), cli.Printable(tenant.ID)),
-		Unchanged: tenant.Slug + " is not deleted",
+		Unchanged: tenant.Slug + " was not deleted",
 	}
 }

@@ -39,18 +39,18 @@ func TestTenantVerbs(t *testing.T) {
 	const month = "\n2026-11: "
 	for _, c := range []clitest.Case{
 		{"tenant create shop --plan starter", []string{`POST /v1/admin/tenants {"slug":"shop","plan":"starter"}`},
-			tenantHeader + shopRow, "", cli.ExitOK},
+			tenantHeader + shopRow, shopIsCreated, cli.ExitOK},
 		{"tenant show shop", []string{"GET /v1/admin/tenants/shop"}, tenantHeader + shopRow + month +
-			"790 of 1000 claims (79%), counted anew from 2026-12-01T00:00:00.000Z\n", "", cli.ExitOK},
+			"790 of 1000 claims (79%), resets at 2026-12-01T00:00:00.000Z\n", "", cli.ExitOK},
 		{"tenant show busy", []string{"GET /v1/admin/tenants/busy"}, tenantHeader + shopRow + month +
-			"800 of 1000 claims (80%), counted anew from 2026-12-01T00:00:00.000Z\n" +
-			"warning: 80% of the month's limit of claims is used\n", "", cli.ExitOK},
+			"800 of 1000 claims (80%), resets at 2026-12-01T00:00:00.000Z\n" +
+			"warning: 80% of the monthly limit on claims has been used\n", "", cli.ExitOK},
 		{"tenant show nearly", []string{"GET /v1/admin/tenants/nearly"}, tenantHeader + shopRow + month +
-			"999 of 1000 claims (99%), counted anew from 2026-12-01T00:00:00.000Z\n" +
-			"warning: 99% of the month's limit of claims is used\n", "", cli.ExitOK},
+			"999 of 1000 claims (99%), resets at 2026-12-01T00:00:00.000Z\n" +
+			"warning: 99% of the monthly limit on claims has been used\n", "", cli.ExitOK},
 		{"tenant show full", []string{"GET /v1/admin/tenants/full"}, tenantHeader + shopRow + month +
-			"1000 of 1000 claims (100%), counted anew from 2026-12-01T00:00:00.000Z\n" +
-			"warning: the month's limit of claims is reached: no more locks are granted until 2026-12-01T00:00:00.000Z\n", "", cli.ExitOK},
+			"1000 of 1000 claims (100%), resets at 2026-12-01T00:00:00.000Z\n" +
+			"warning: the monthly limit on claims has been reached: no more locks are granted until 2026-12-01T00:00:00.000Z\n", "", cli.ExitOK},
 		{"tenant show full --json", []string{"GET /v1/admin/tenants/full"}, usedShop("1000") + "\n", "", cli.ExitOK},
 		{"tenant show demo", []string{"GET /v1/admin/tenants/demo"},
 			"ID     SLUG  NAME  PLAN       STATUS     CLAIMS PER MONTH  PAYLOADS          CREATED\n" +
@@ -65,17 +65,17 @@ func TestTenantVerbs(t *testing.T) {
 			clitest.ShopTenant + "\n", "", cli.ExitOK},
 		{"tenant update shop --payload-policy metadata_only", []string{`PATCH /v1/admin/tenants/shop {"payloadPolicy":"metadata_only"}`},
 			tenantHeader + shopRow, "", cli.ExitOK},
-		{"tenant update shop --payload-policy none", nil, "", `--payload-policy: "none" is not allowed; it must be ` +
+		{"tenant update shop --payload-policy none", nil, "", `--payload-policy: invalid value "none"; it must be ` +
 			"metadata_only, redacted_payload, raw_debug_window or replay_window", cli.ExitUsage},
 		{"tenant update planned --plan x", []string{`PATCH /v1/admin/tenants/planned {"plan":"x"}`}, "",
 			"it cannot be (invalid_field)", cli.ExitUsage},
 		{"tenant update nobody --name x", []string{`PATCH /v1/admin/tenants/nobody {"name":"x"}`}, "",
 			"it cannot be (unknown_tenant); list the tenants with: syllecta tenant list", cli.ExitNotFound},
-		{"tenant update shop", nil, "", "nothing to change: give --name, --plan, --monthly-claims, --payload-policy or --audit-keys", cli.ExitUsage},
-		{"tenant update shop --plan=", nil, "", "--plan: it must be the name of a plan, such as unlimited", cli.ExitUsage},
-		{"tenant create shop --plan=", nil, "", "--plan: it must be the name of a plan, such as unlimited", cli.ExitUsage},
+		{"tenant update shop", nil, "", "nothing to change: specify --name, --plan, --monthly-claims, --payload-policy or --audit-keys", cli.ExitUsage},
+		{"tenant update shop --plan=", nil, "", "--plan must not be empty; specify a plan, such as unlimited", cli.ExitUsage},
+		{"tenant create shop --plan=", nil, "", "--plan must not be empty; specify a plan, such as unlimited", cli.ExitUsage},
 		{"tenant update shop --monthly-claims -1", nil, "",
-			"--monthly-claims: -1 is not allowed; it must be a whole number from 0 to 9007199254740991", cli.ExitUsage},
+			"--monthly-claims: invalid value -1; it must be a whole number from 0 to 9007199254740991", cli.ExitUsage},
 
 		{"tenant suspend demo", []string{`PATCH /v1/admin/tenants/demo {"status":"suspended"}`},
 			"ID     SLUG  NAME  PLAN       STATUS     CLAIMS PER MONTH  PAYLOADS          CREATED\n" +

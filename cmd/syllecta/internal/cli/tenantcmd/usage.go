@@ -68,7 +68,7 @@ func (f *usageFlags) check(cmd *cobra.Command) error {
 		return err
 	}
 	if f.days.From != "" && f.days.To != "" && f.days.From > f.days.To {
-		return cli.UsageErrorf("--from: %s is not allowed; it must not be after --to, %s", f.days.From, f.days.To)
+		return cli.UsageErrorf("--from: invalid value %s; it must not be after --to, %s", f.days.From, f.days.To)
 	}
 	return nil
 }
@@ -80,7 +80,7 @@ func readDay(cmd *cobra.Command, flag string, value *string) error {
 	}
 	at, err := input.Time(*value, time.UTC, time.Now())
 	if err != nil {
-		return cli.UsageErrorf("--%s: %q is not allowed: %w", flag, cli.Shorten(*value), err)
+		return cli.UsageErrorf("--%s: invalid value %q: %w", flag, cli.Shorten(*value), err)
 	}
 	*value = at.UTC().Format(time.DateOnly)
 	return nil
@@ -161,7 +161,7 @@ const usageWarnPercent = 80
 func printMonth(t *cli.Terminal, m *types.MonthUsage) error {
 	out := "\n" + limitText(t, m, "claims", m.Claims, m.Limit, "no more locks are granted")
 	if m.Events > 0 || m.EventLimit > 0 {
-		out += limitText(t, m, "events", m.Events, m.EventLimit, "more are refused, or held if the plan says so,")
+		out += limitText(t, m, "events", m.Events, m.EventLimit, "new events are rejected or held, depending on the plan,")
 	}
 	if m.StoredBytesLimit > 0 {
 		out += fmt.Sprintf("stored now: %d of %d bytes\n", m.StoredBytes, m.StoredBytesLimit)
@@ -180,14 +180,14 @@ func limitText(t *cli.Terminal, m *types.MonthUsage, counted string, used, limit
 		return fmt.Sprintf("%s: %d %s, no limit\n", cli.Printable(m.Month), used, counted)
 	}
 	percent := int64(100 * (float64(used) / float64(limit)))
-	out := fmt.Sprintf("%s: %d of %d %s (%d%%), counted anew from %s\n",
+	out := fmt.Sprintf("%s: %d of %d %s (%d%%), resets at %s\n",
 		cli.Printable(m.Month), used, limit, counted, percent, m.ResetsAt)
 	switch {
 	case used >= limit:
 		out += t.Paint(text.FgRed, "warning: ") +
-			fmt.Sprintf("the month's limit of %s is reached: %s until %s\n", counted, then, m.ResetsAt)
+			fmt.Sprintf("the monthly limit on %s has been reached: %s until %s\n", counted, then, m.ResetsAt)
 	case percent >= usageWarnPercent:
-		out += t.Paint(text.FgYellow, "warning: ") + fmt.Sprintf("%d%% of the month's limit of %s is used\n", percent, counted)
+		out += t.Paint(text.FgYellow, "warning: ") + fmt.Sprintf("%d%% of the monthly limit on %s has been used\n", percent, counted)
 	}
 	return out
 }

@@ -28,8 +28,8 @@ const (
 		"2026-11-01  800     7        1          0         0       0           0          0\n" +
 		"2026-11-03  50      0        12         3         9       4           8          2\n" +
 		"total       850     7        13         3         9       4           8          2\n" +
-		"\n2026-11: 850 of 1000 claims (85%), counted anew from 2026-12-01T00:00:00.000Z\n" +
-		"warning: 85% of the month's limit of claims is used\n"
+		"\n2026-11: 850 of 1000 claims (85%), resets at 2026-12-01T00:00:00.000Z\n" +
+		"warning: 85% of the monthly limit on claims has been used\n"
 )
 
 var usageAnswers = map[string]string{
@@ -70,16 +70,16 @@ func TestUsage(t *testing.T) {
 		{"usage --tenant forbidden", []string{"GET /v1/admin/tenants/forbidden/usage"}, "",
 			"it cannot be (forbidden)", cli.ExitNotAuthorised},
 
-		{"usage --from 2026-11-31", nil, "", `--from: "2026-11-31" is not allowed: it is not a day of the calendar such as 2026-12-25`, cli.ExitUsage},
-		{"usage --to soon", nil, "", `--to: "soon" is not allowed: ` + clitest.NoTime, cli.ExitUsage},
-		{"usage --to=", nil, "", `--to: "" is not allowed: ` + clitest.NoTime, cli.ExitUsage},
+		{"usage --from 2026-11-31", nil, "", `--from: invalid value "2026-11-31": it is not a valid date such as 2026-12-25`, cli.ExitUsage},
+		{"usage --to soon", nil, "", `--to: invalid value "soon": ` + clitest.NoTime, cli.ExitUsage},
+		{"usage --to=", nil, "", `--to: invalid value "": ` + clitest.NoTime, cli.ExitUsage},
 		{"usage --from 2026-11-02 --to 2026-11-01", nil, "",
-			"--from: 2026-11-02 is not allowed; it must not be after --to, 2026-11-01", cli.ExitUsage},
-		{"usage --tenant=", nil, "", "--tenant: it must not be empty", cli.ExitUsage},
+			"--from: invalid value 2026-11-02; it must not be after --to, 2026-11-01", cli.ExitUsage},
+		{"usage --tenant=", nil, "", "--tenant must not be empty", cli.ExitUsage},
 		{"usage --api-key-file f --admin-token-file g", nil, "",
 			"--api-key-file and --admin-token-file cannot be used together", cli.ExitUsage},
 		{"usage --api-key-file f --tenant shop", nil, "",
-			"--tenant needs the admin token; with --api-key-file it is the tenant of the key", cli.ExitUsage},
+			"--tenant cannot be combined with --api-key-file, because an API key always acts on its own tenant", cli.ExitUsage},
 		{"usage --api-key-file /nonexistent/f", nil, "",
 			"API key file: open /nonexistent/f: no such file or directory", cli.ExitFailure},
 	} {
@@ -144,14 +144,14 @@ func TestMonthInWords(t *testing.T) {
 		{types.MonthUsage{Month: "2026-11"}, "\n2026-11: 0 claims, no limit\n"},
 		{types.MonthUsage{Month: "2026-11", Events: 7}, "\n2026-11: 0 claims, no limit\n2026-11: 7 events, no limit\n"},
 		{types.MonthUsage{Month: "2026-11", Events: 79, EventLimit: 100, ResetsAt: reset},
-			"\n2026-11: 0 claims, no limit\n2026-11: 79 of 100 events (79%), counted anew from 2026-12-01T00:00:00.000Z\n"},
+			"\n2026-11: 0 claims, no limit\n2026-11: 79 of 100 events (79%), resets at 2026-12-01T00:00:00.000Z\n"},
 		{types.MonthUsage{Month: "2026-11", Events: 80, EventLimit: 100, ResetsAt: reset}, "\n2026-11: 0 claims, no limit\n" +
-			"2026-11: 80 of 100 events (80%), counted anew from 2026-12-01T00:00:00.000Z\nwarning: 80% of the month's limit of events is used\n"},
+			"2026-11: 80 of 100 events (80%), resets at 2026-12-01T00:00:00.000Z\nwarning: 80% of the monthly limit on events has been used\n"},
 		{types.MonthUsage{Month: "2026-11", Claims: 5, Limit: 5, Events: 101, EventLimit: 100, ResetsAt: reset},
-			"\n2026-11: 5 of 5 claims (100%), counted anew from 2026-12-01T00:00:00.000Z\n" +
-				"warning: the month's limit of claims is reached: no more locks are granted until 2026-12-01T00:00:00.000Z\n" +
-				"2026-11: 101 of 100 events (101%), counted anew from 2026-12-01T00:00:00.000Z\n" +
-				"warning: the month's limit of events is reached: more are refused, or held if the plan says so, until 2026-12-01T00:00:00.000Z\n"},
+			"\n2026-11: 5 of 5 claims (100%), resets at 2026-12-01T00:00:00.000Z\n" +
+				"warning: the monthly limit on claims has been reached: no more locks are granted until 2026-12-01T00:00:00.000Z\n" +
+				"2026-11: 101 of 100 events (101%), resets at 2026-12-01T00:00:00.000Z\n" +
+				"warning: the monthly limit on events has been reached: new events are rejected or held, depending on the plan, until 2026-12-01T00:00:00.000Z\n"},
 	} {
 		var out strings.Builder
 		if err := printMonth((&cli.Terminal{Out: &out}), &c.month); err != nil || out.String() != c.want {

@@ -68,15 +68,15 @@ func fromDocument(document *tomlfile.Document, err error) (*File, error) {
 		return nil, errors.New("begin the table of each node with the line [[nodes]]")
 	}
 	if len(tables) == 0 {
-		return nil, errors.New("it names no node; each needs a table [[nodes]] with id and ssh")
+		return nil, errors.New("no nodes are defined; add a [[nodes]] table with id and ssh for each node")
 	}
 	if len(tables) > MaxNodes {
-		return nil, fmt.Errorf("%d nodes are more than %d", len(tables), MaxNodes)
+		return nil, fmt.Errorf("too many nodes: %d (the limit is %d)", len(tables), MaxNodes)
 	}
 
 	for i, table := range tables {
 		if err := f.readNode(table.(map[string]any)); err != nil {
-			return nil, fmt.Errorf("the node in line %d: %w", f.nodeSections()[i].From+1, err)
+			return nil, fmt.Errorf("the node on line %d: %w", f.nodeSections()[i].From+1, err)
 		}
 	}
 	return f, nil
@@ -87,7 +87,7 @@ func (f *File) readTop() (err error) {
 	top := f.document.Values
 	for _, key := range slices.Sorted(maps.Keys(top)) {
 		if key != "revision" && key != "nodes" && key != "settings" {
-			return fmt.Errorf("%q is not allowed at the top; the file has revision, [[nodes]] and [settings]", cli.Shorten(key))
+			return fmt.Errorf("unknown top-level key %q; the file can contain only revision, [[nodes]] and [settings]", cli.Shorten(key))
 		}
 	}
 
@@ -118,19 +118,20 @@ func (f *File) readNode(table map[string]any) (err error) {
 		delete(table, key)
 	}
 	if !settings.IsName(n.ID) {
-		return errors.New(`id must have 1 to 63 letters, digits, dots, dashes or underscores, as in id = "node1"`)
+		return fmt.Errorf(`id must have 1 to 63 letters, digits, dots, dashes or underscores, as in id = "node1"; got %q`,
+			cli.Shorten(n.ID))
 	}
 
 	named, valid := ParseMachine(n.Login)
 	if !valid || named.ID != "" {
-		return errors.New(`ssh must be [USER@]HOST, as in ssh = "admin@node1"; a port of ssh belongs in ~/.ssh/config`)
+		return errors.New(`ssh must be [USER@]HOST, as in ssh = "admin@node1"; set any SSH port in ~/.ssh/config`)
 	}
 	n.Login = named.Login
 	if n.Address == "" {
 		n.Address = named.Address
 	}
 	if !IsHost(n.Address) {
-		return errors.New("address must be a host name or an IP address, without a port")
+		return fmt.Errorf("address must be a host name or an IP address, without a port; got %q", cli.Shorten(n.Address))
 	}
 
 	if n.Exceptions, err = readValues(table, "its table"); err != nil {
@@ -147,7 +148,7 @@ func (f *File) readNode(table map[string]any) (err error) {
 func (f *File) checkNode(n Node) error {
 	for _, other := range f.Nodes {
 		if strings.EqualFold(other.ID, n.ID) {
-			return fmt.Errorf("%s is named twice", n.ID)
+			return fmt.Errorf("%s is listed twice", n.ID)
 		}
 		if strings.EqualFold(other.Address, n.Address) {
 			return fmt.Errorf("%s has the same address as %s", n.ID, other.ID)
@@ -160,7 +161,7 @@ func (f *File) checkNode(n Node) error {
 	localPaths := map[string]string{} // by the path on the node
 	for _, local := range f.FilesOf(n) {
 		if other, taken := localPaths[PathOnNode(local)]; taken && other != local {
-			return fmt.Errorf("%s and %s would both be %s; rename one", min(local, other), max(local, other), PathOnNode(local))
+			return fmt.Errorf("%s and %s would both be copied to %s; rename one", min(local, other), max(local, other), PathOnNode(local))
 		}
 		localPaths[PathOnNode(local)] = local
 	}
@@ -186,7 +187,8 @@ func readValues(table map[string]any, name string) (settings.Values, error) {
 			continue
 		}
 		if !slices.Contains(Variables, key) {
-			return nil, fmt.Errorf("%q is not allowed in %s; settings are in lower case, secrets belong in files, and the variables are %s",
+			return nil, fmt.Errorf("%q is not allowed in %s; settings are in lower case, secrets belong in files, "+
+				"and the supported environment variables are %s",
 				cli.Shorten(key), name, strings.Join(Variables, ", "))
 		}
 		variables[key] = fmt.Sprint(table[key])
@@ -214,11 +216,12 @@ func checkValue(key, value string) error {
 	isCopied := isRelative && NamesFile(key)
 	switch {
 	case slices.Contains(Owned, key):
-		return errors.New("cluster up sets it; delete the line")
+		return errors.New("this setting is managed by cluster up; delete the line")
 	case needsEscapes && (IsVariable(key) || isCopied):
 		return errors.New("quotes, backslashes, $ and control characters are not allowed")
 	case key == "callback_proxy" && hasPassword(value):
-		return errors.New("this file must hold no secret; move the password to a file, and name that in callback_proxy_password_file")
+		return errors.New("this file must not contain secrets; move the password to a file, " +
+			"and set callback_proxy_password_file to its path")
 	case isRelative && strings.HasSuffix(key, "_dir"):
 		return errors.New("it must be an absolute path on the node")
 	case isCopied:
@@ -242,10 +245,10 @@ func checkCopied(key, local string) error {
 		return errors.New("cluster up writes this file itself, so the setting can only be an absolute path on the node")
 	}
 	if name := path.Base(local); IsReserved(name) {
-		return fmt.Errorf("the name %s is taken by a file of the cluster; rename your file", name)
+		return fmt.Errorf("the file name %s is reserved; rename your file", name)
 	}
 	if strings.HasPrefix(local, "~") {
-		return errors.New("~ is not allowed; write the path from " + Name + " to the file")
+		return errors.New("~ is not supported; use a path relative to " + Name)
 	}
 	return nil
 }

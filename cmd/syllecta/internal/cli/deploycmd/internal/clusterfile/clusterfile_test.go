@@ -26,8 +26,8 @@ func mustParse(t *testing.T, text string) *File {
 func TestFilesThatAreRefused(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
-		"":                                "names no node",
-		"log_level = 'warn'\n" + nodeA:    `"log_level" is not allowed at the top`,
+		"":                                "no nodes are defined",
+		"log_level = 'warn'\n" + nodeA:    `unknown top-level key "log_level"`,
 		"revision = -1\n" + nodeA:         "revision must be",
 		"settings = 1\n" + nodeA:          "[settings]",
 		"nodes = [{id = 'a', ssh = 'a'}]": "[[nodes]]",
@@ -35,21 +35,21 @@ func TestFilesThatAreRefused(t *testing.T) {
 		"[[nodes]]\nssh = 'a'":            "line 1: id must",
 		"[[nodes]]\nid = 'a'\nssh = '-oProxyCommand=x'":      "ssh must be",
 		nodeA + "address = 'a:4000'":                         "without a port",
-		strings.Repeat(nodeA, 65):                            "more than 64",
-		nodeA + nodeA:                                        "line 4: a is named twice",
+		strings.Repeat(nodeA, 65):                            "the limit is 64",
+		nodeA + nodeA:                                        "line 4: a is listed twice",
 		nodeA + "[[nodes]]\nid = 'b'\nssh = 'A'":             "same address",
 		nodeA + "log_levl = 'warn'":                          `did you mean "log_level"`,
-		nodeA + "[settings]\nlog_level = 'loud'":             `log_level of a: "loud" is not allowed`,
-		nodeA + "[settings]\njoin = ['b:4100']":              "cluster up sets it",
-		nodeA + "bootstrap_expect = 1":                       "cluster up sets it",
+		nodeA + "[settings]\nlog_level = 'loud'":             `log_level of a: invalid value "loud"`,
+		nodeA + "[settings]\njoin = ['b:4100']":              "managed by cluster up",
+		nodeA + "bootstrap_expect = 1":                       "managed by cluster up",
 		nodeA + "AWS_SECRET_ACCESS_KEY = 'hunter2'":          "secrets belong in files",
-		nodeA + "callback_proxy = 'http://u:hunter2@p:1'":    "must hold no secret",
+		nodeA + "callback_proxy = 'http://u:hunter2@p:1'":    "must not contain secrets",
 		nodeA + "AWS_PROFILE = \"a\\nB=1\"":                  "control characters",
 		nodeA + "backup_dir = 'backups'":                     "absolute path",
 		nodeA + "kek_file = 'tls/kek'":                       "writes this file itself",
-		nodeA + "operator_token_file = 'tls/ca.key'":         "is taken",
-		nodeA + "operator_token_file = '~/token'":            "~ is not allowed",
-		nodeA + "SSL_CERT_FILE='x/t'\nAWS_CONFIG_FILE='y/t'": "would both be /etc/syllecta/t",
+		nodeA + "operator_token_file = 'tls/ca.key'":         "is reserved",
+		nodeA + "operator_token_file = '~/token'":            "~ is not supported",
+		nodeA + "SSL_CERT_FILE='x/t'\nAWS_CONFIG_FILE='y/t'": "would both be copied to /etc/syllecta/t",
 	} {
 		_, err := Parse([]byte(text))
 		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {

@@ -93,18 +93,18 @@ func ReadBundle(in io.Reader) (Bundle, error) {
 		case name == ".": // tar -C DIRECTORY . writes this entry
 			continue
 		case !slices.Contains(names, name) || header.Typeflag != tar.TypeReg || b[name] != nil:
-			return nil, fmt.Errorf("it has the unexpected entry %.100q", name)
+			return nil, fmt.Errorf("unexpected archive entry %.100q", name)
 		case header.Size > secretfile.MaxBytes:
-			return nil, fmt.Errorf("its %s is larger than %d bytes", name, secretfile.MaxBytes)
+			return nil, fmt.Errorf("%s is larger than %d bytes", name, secretfile.MaxBytes)
 		}
 		if b[name], err = io.ReadAll(r); err != nil {
-			return nil, fmt.Errorf("its %s: %w", name, err)
+			return nil, fmt.Errorf("reading %s: %w", name, err)
 		}
 	}
 
 	for _, name := range names {
 		if len(b[name]) == 0 {
-			return nil, fmt.Errorf("it lacks %s", name)
+			return nil, fmt.Errorf("%s is missing or empty", name)
 		}
 	}
 	return b, nil

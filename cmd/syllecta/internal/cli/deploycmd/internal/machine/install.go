@@ -47,7 +47,7 @@ type Installed struct {
 func Install(ctx context.Context, b Bundle) (Installed, error) {
 	svc, err := service.Find(ctx)
 	if err != nil {
-		return Installed{}, fmt.Errorf("%w; install the package first", err)
+		return Installed{}, fmt.Errorf("%w; install the package first, or see: syllecta manual tasks/install-without-package.md", err)
 	}
 
 	stage, err := os.MkdirTemp("/run", "syllecta-bundle-") // in memory, so the secrets reach no other disk
@@ -80,7 +80,7 @@ func Install(ctx context.Context, b Bundle) (Installed, error) {
 		}
 	case done.Changed && svc.State == "active":
 		if _, err := service.Systemctl(ctx, "reload"); err != nil {
-			return done, fmt.Errorf("the reload has failed: %s", lastError(ctx))
+			return done, fmt.Errorf("reloading the service failed: %s", lastError(ctx))
 		}
 	}
 	done.Status, err = awaitOpen(ctx)
@@ -177,7 +177,7 @@ func awaitOpen(ctx context.Context) (status string, err error) {
 		exited := svc.Failed && !svc.Runs
 		hadTimeToRestart := time.Until(deadline) < startWait-restartWait
 		if late || (exited && hadTimeToRestart) {
-			return "", fmt.Errorf("the node does not start: %s", lastError(ctx))
+			return "", fmt.Errorf("the node failed to start: %s", lastError(ctx))
 		}
 	}
 	return "", ctx.Err()

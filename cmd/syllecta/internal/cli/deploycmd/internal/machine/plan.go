@@ -66,7 +66,7 @@ func newPlan(svc *service.Service, b Bundle, stage string) (*plan, error) {
 	cas, _ := cluster.ReadCertificates(p.node.Cluster.NodeCAFile) // a new machine has no CA file; server.Check reports a damaged one
 	offered, err := cluster.ReadCertificates(filepath.Join(stage, NodeCert))
 	if err == nil && len(cas) > 0 && !service.SignedBy(offered[0], cas) {
-		return nil, fmt.Errorf("%s is of another cluster than the bundle", p.node.Cluster.NodeCAFile)
+		return nil, fmt.Errorf("%s and the bundle belong to different clusters", p.node.Cluster.NodeCAFile)
 	}
 
 	staged, err := p.addFiles(b, stage, cas)
@@ -127,7 +127,8 @@ func (p *plan) addFiles(b Bundle, stage string, cas []*x509.Certificate) (settin
 		isKey := inPair && name != cert
 		switch {
 		case replace && exists && isKey && isMissing(*paths[cert]):
-			return staged, fmt.Errorf("%s has no certificate, and would be replaced; add %s, or move the key away", *path, *paths[cert])
+			return staged, fmt.Errorf("%s has no matching certificate, and would be overwritten; add %s, or move the key elsewhere",
+				*path, *paths[cert])
 		case replace:
 			p.writes = append(p.writes, write{name, *path, b[name]})
 			*path = filepath.Join(stage, name)
@@ -185,10 +186,10 @@ func (p *plan) loadSettings(svc *service.Service, offered []byte, scratchFile st
 	isFounder := bundled.Values["bootstrap_expect"] != nil
 	switch {
 	case clusterID != "" && !isSetUp:
-		return nil, fmt.Errorf("%s has the data of cluster %s, but the settings name no certificates",
+		return nil, fmt.Errorf("%s contains data from cluster %s, but node_cert_file is not set",
 			present.Cluster.DataDir, clusterID)
 	case clusterID == "" && !isFounder && present.Cluster.BootstrapExpect == 1:
-		return nil, fmt.Errorf("the node would create a second cluster; in %s, replace the line for bootstrap by one for join",
+		return nil, fmt.Errorf("the node would create a second cluster; in %s, replace the bootstrap setting with join",
 			svc.ConfigFile)
 	case isSetUp:
 		p.node, err = svc.Settings()

@@ -57,8 +57,8 @@ func TestPlan(t *testing.T) {
 		"an older bundle":       {with(node, renewed), own, "[] 0 <nil>"},
 		"a rotated key":         {with(node, machine.Bundle{"kek": foreign["kek"]}), own, "[] 1 <nil>"},
 		"a public CA":           {with(node, machine.Bundle{"http.pem": foreign["http.pem"], "http.key": foreign["http.key"]}), renewed, "[node.key node.pem] 0"},
-		"a key alone":           {machine.Bundle{"http.key": foreign["http.key"]}, own, "has no certificate"},
-		"another cluster":       {node, foreign, "of another cluster"},
+		"a key alone":           {machine.Bundle{"http.key": foreign["http.key"]}, own, "has no matching certificate"},
+		"another cluster":       {node, foreign, "belong to different clusters"},
 		"another node":          {with(node, renewed), neighbour, `certificate of node "b"`},
 		"a wrong key":           {nil, with(own, machine.Bundle{"http.key": own["node.key"]}), "does not match"},
 		"a damaged secret":      {nil, with(own, machine.Bundle{"kek": []byte("x")}), "key-encryption keys"},
@@ -82,11 +82,11 @@ func TestPlan(t *testing.T) {
 func TestArchivesThatAreNoBundle(t *testing.T) {
 	t.Parallel()
 	for want, header := range map[string]tar.Header{
-		`unexpected entry "../kek"`: {Name: "../kek"},
-		`unexpected entry "kek"`:    {Name: "kek", Typeflag: tar.TypeSymlink, Linkname: "other"},
-		"is larger than":            {Name: "kek", Size: 1 << 40},
-		"unexpected EOF":            {Name: "./kek", Size: 1},
-		"lacks ca.pem":              {Name: "./"},
+		`unexpected archive entry "../kek"`: {Name: "../kek"},
+		`unexpected archive entry "kek"`:    {Name: "kek", Typeflag: tar.TypeSymlink, Linkname: "other"},
+		"is larger than":                    {Name: "kek", Size: 1 << 40},
+		"unexpected EOF":                    {Name: "./kek", Size: 1},
+		"ca.pem is missing":                 {Name: "./"},
 	} {
 		var archive bytes.Buffer
 		if err := tar.NewWriter(&archive).WriteHeader(&header); err != nil {

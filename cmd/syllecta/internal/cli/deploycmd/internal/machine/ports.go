@@ -129,7 +129,7 @@ func (p Peer) try(ctx context.Context) string {
 // because a machine with several addresses may reply from another one.
 func ping(to *net.UDPAddr) error {
 	if to.IP.IsLoopback() {
-		return fmt.Errorf("the name leads to %s, which is not another machine", to.IP)
+		return fmt.Errorf("the name resolves to the loopback address %s", to.IP)
 	}
 	conn, err := net.ListenUDP("udp", nil)
 	if err != nil {

@@ -85,7 +85,7 @@ func Survey(ctx context.Context, in io.Reader, out io.Writer) error {
 		}
 		release, err := hold(ports)
 		if err != nil {
-			return fmt.Errorf("%w; another program has this port, or the machine is named twice", err)
+			return fmt.Errorf("%w; another program is using this port, or the machine is listed twice", err)
 		}
 		defer release()
 	}

@@ -216,7 +216,7 @@ func TestActionsOfARotationOfTheCA(t *testing.T) {
 		"a healthy cluster":         {[]trouble{missingKey}, []action{addCA, awaitAll}, ""},
 		"clients can still work":    {[]trouble{missingKey, oneExpired}, []action{addCA}, ""},
 		"an outage":                 {[]trouble{missingKey, allExpired}, []action{addCA, renewFromNextCA, dropOldCAs, awaitAll}, "every client will need"},
-		"an outage and a lost node": {[]trouble{missingKey, allExpired, machineOff}, []action{addCA, renewFromNextCA, awaitAll}, "leaves out node3"},
+		"an outage and a lost node": {[]trouble{missingKey, allExpired, machineOff}, []action{addCA, renewFromNextCA, awaitAll}, "skips node3"},
 		"the key can renew":         {[]trouble{allExpired}, nil, "first run: syllecta cluster up"},
 		"the key can replace":       {[]trouble{machineOff}, nil, "--replace or --remove"},
 		"no majority":               {[]trouble{missingKey, machineOff, secondOff}, nil, "majority-lost.md"},
@@ -268,7 +268,7 @@ func TestWrongClockCausesNoSuddenRotation(t *testing.T) {
 
 	_, err = planRotation(s, false)
 
-	if !strings.Contains(fmt.Sprint(err), "correct the wrong clock") {
+	if !strings.Contains(fmt.Sprint(err), "correct the clock that is wrong") {
 		t.Errorf("error = %v, want one about the clock", err)
 	}
 }

@@ -44,8 +44,9 @@ func (p *plan) changeFor(h *Host) (*change, error) {
 	c.restart = len(withoutOwned(c.keys)) > 0
 	if h.hasData && h.DataDir != c.want.Plain("data_dir") && slices.Contains(c.keys, "data_dir") {
 		return nil, cli.Fail(cli.ExitConflict,
-			fmt.Errorf("%s has its data in %s, and would start empty in %s; give it that data_dir, or "+
-				"move it to the new directory with --replace %[1]s", h.ID, h.settings.Get("data_dir"), c.want.Get("data_dir")))
+			fmt.Errorf("%s stores its data in %s, and would start empty in %s; "+
+				"keep its current data_dir, or move the node to the new directory with --replace %[1]s",
+				h.ID, h.settings.Get("data_dir"), c.want.Get("data_dir")))
 	}
 
 	if p.applies {
@@ -141,7 +142,7 @@ func (c *change) compareWithCopy() {
 	pending := withoutOwned(applied.Differing(c.want))
 	if h.copy != nil && !c.restart && len(pending) > 0 {
 		c.restart = true
-		c.lines = append(c.lines, "restarts for "+strings.Join(pending, ", "))
+		c.lines = append(c.lines, "restarts to apply "+strings.Join(pending, ", "))
 	}
 }
 
@@ -187,9 +188,9 @@ func (p *plan) addLocalFile(c *change, key, local string) error {
 	// The local file is an edit if the node has the version that this directory last synchronised. Any other version may be
 	// a colleague's.
 	if inUse && !slices.Contains(p.dir.synchronised, versionOf(local, present)) {
-		c.conflicts = append(c.conflicts, fmt.Sprintf("%s has another %s than %s", h.ID, path, local))
+		c.conflicts = append(c.conflicts, fmt.Sprintf("%s has a version of %s that differs from %s", h.ID, path, local))
 	}
-	c.addCopy(path, content, "gets "+local)
+	c.addCopy(path, content, "receives "+local)
 	c.restart = true
 	return nil
 }
@@ -228,9 +229,9 @@ func (p *plan) addSecrets(c *change) error {
 		// in the operator's directory.
 		isReplaceable := name == machine.KEK || p.isRetired(h, parseCertificates(textOf(content)))
 		if len(p.members()) == 0 && len(present) > 0 && !isReplaceable {
-			c.conflicts = append(c.conflicts, fmt.Sprintf("%s has another %s than %s", h.ID, path, p.dir.path(name)))
+			c.conflicts = append(c.conflicts, fmt.Sprintf("%s has a version of %s that differs from %s", h.ID, path, p.dir.path(name)))
 		}
-		c.addCopy(path, want.text(), "gets "+p.dir.path(name))
+		c.addCopy(path, want.text(), "receives "+p.dir.path(name))
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func (r installer) configure(ctx context.Context, h *Host, bringUp func() error)
 		// Do not restore the old settings. A new node has none, and an interrupted run cannot wait for them to be restored.
 		return err
 	case err == nil:
-		r.out.done("%s runs with its new settings", h.ID)
+		r.out.done("%s is running with the new settings", h.ID)
 		return nil
 	case len(undo) > 0:
 		return r.putBack(ctx, h, undo, err)
@@ -145,9 +145,9 @@ func (r installer) putBack(ctx context.Context, h *Host, undo []step, cause erro
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%w; putting back the old settings of %s has failed, too: %w", cause, h.ID, err)
+		return fmt.Errorf("%w; rolling back the settings of %s also failed: %w", cause, h.ID, err)
 	}
-	return fmt.Errorf("%w; %s has its old settings again", cause, h.ID)
+	return fmt.Errorf("%w; the settings of %s were rolled back", cause, h.ID)
 }
 
 // checkChanges has each member check its new settings, before any member is changed. The check runs with the release that is

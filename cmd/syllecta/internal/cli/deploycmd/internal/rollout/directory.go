@@ -102,7 +102,7 @@ func CheckIDs(hosts []*Host) error {
 	for _, h := range hosts {
 		id := strings.ToLower(h.ID)
 		if !settings.IsName(id) || taken[id] || strings.HasSuffix(id, "-http") {
-			return cli.UsageErrorf("%q is taken, or cannot be a node's id; put another id before the machine, as in n1=%s",
+			return cli.UsageErrorf("node ID %q is invalid, reserved or already in use; specify a different ID, as in n1=%s",
 				cli.Shorten(h.ID), h.Login)
 		}
 		taken[id] = true

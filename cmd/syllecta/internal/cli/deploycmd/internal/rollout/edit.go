@@ -57,7 +57,7 @@ func (c *change) editSettings() error {
 		return err
 	}
 	if stuck := result.Differing(c.want); len(stuck) > 0 {
-		return cli.Fail(cli.ExitConflict, fmt.Errorf("its unit decides %s; see there: systemctl cat syllecta",
+		return cli.Fail(cli.ExitConflict, fmt.Errorf("the systemd unit overrides %s; to see where, run: systemctl cat syllecta",
 			strings.Join(stuck, ", ")))
 	}
 	return nil

@@ -57,7 +57,7 @@ type stepsByAction map[action]func(context.Context) error
 func execute(ctx context.Context, actions []action, steps stepsByAction) error {
 	for _, a := range actions {
 		if err := steps[a](ctx); err != nil {
-			return fmt.Errorf("%w; another run goes on from here", cmp.Or(context.Cause(ctx), err))
+			return fmt.Errorf("%w; run the command again to resume", cmp.Or(context.Cause(ctx), err))
 		}
 	}
 	return nil

@@ -25,7 +25,7 @@ func readLocal(path string) ([]byte, error) {
 		return nil, err
 	}
 	if !info.Mode().IsRegular() || info.Size() > maxFileBytes {
-		return nil, fmt.Errorf("%s is not a file of at most %d bytes", path, maxFileBytes)
+		return nil, fmt.Errorf("%s must be a regular file of at most %d bytes", path, maxFileBytes)
 	}
 	return os.ReadFile(path)
 }
@@ -63,7 +63,8 @@ func (s *survey) hostsFromFile() error {
 		}
 	}
 	if len(s.Hosts) == 0 {
-		return cli.UsageErrorf("no node would be left to keep the data; for a lost cluster, read: syllecta manual emergencies/all-nodes-lost.md")
+		return cli.UsageErrorf("no node would be left to keep the data; " +
+			"if the cluster is lost, see: syllecta manual emergencies/all-nodes-lost.md")
 	}
 	return nil
 }
@@ -129,9 +130,9 @@ func (p *plan) chooseFile() {
 	case p.file == nil:
 		p.file = p.newest
 	case !rebuilds && !slices.ContainsFunc(p.Hosts, p.isInFile):
-		p.ignoreFile(p.FilePath + " is ignored, because it names none of these machines")
+		p.ignoreFile(p.FilePath + " is ignored, because it lists none of these machines")
 	case p.isStale():
-		p.ignoreFile(p.staleness() + ", so new nodes follow that copy")
+		p.ignoreFile(p.staleness() + ", so new nodes use that revision")
 		p.file = p.newest
 	}
 }

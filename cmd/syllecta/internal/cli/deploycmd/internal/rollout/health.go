@@ -31,7 +31,8 @@ func (n *network) await(ctx context.Context, steady time.Duration, check func() 
 			return nil
 		case err == nil:
 		case client.CodeOf(err) == "invalid_api_key":
-			return errors.New("it does not accept the admin token in its own file; before 0.8.0, a new token needs a restart")
+			return errors.New("the node rejects the admin token from its own token file; " +
+				"versions before 0.8.0 must be restarted to load a new token")
 		case errors.As(err, new(busyError)):
 			began = time.Now()
 		case time.Since(began) > healthWait:
@@ -69,7 +70,7 @@ func (n *network) checkHealthy(ctx context.Context, h *Host, addAfter *time.Time
 		return cmp.Or(notReady, err)
 	}
 	if view.NodeID != h.ID {
-		return fmt.Errorf("%s responds at %s", view.NodeID, h.At.HTTP)
+		return fmt.Errorf("a different node, %s, responds at %s", view.NodeID, h.At.HTTP)
 	}
 	if h.joins { // a node that waits for its first snapshot knows no members, so ask the others
 		if view, err = n.admin.Cluster(ctx); err != nil {

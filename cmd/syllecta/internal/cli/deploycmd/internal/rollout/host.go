@@ -203,7 +203,7 @@ func (h *Host) file(ctx context.Context, path string) ([]byte, error) {
 // fetch reads files and the unit from the machine, into h.files and h.unit.
 func (h *Host) fetch(ctx context.Context, paths ...string) error {
 	if at := slices.IndexFunc(paths, func(path string) bool { return strings.Contains(path, "\n") }); at >= 0 {
-		return fmt.Errorf("%s: the path %q has a line break", h.Login, paths[at])
+		return fmt.Errorf("%s: the path %q contains a line break", h.Login, paths[at])
 	}
 
 	var reply struct {
@@ -215,7 +215,7 @@ func (h *Host) fetch(ctx context.Context, paths ...string) error {
 		return err
 	}
 	if len(reply.Files) != len(paths) {
-		return fmt.Errorf("%s has sent %d files instead of %d", h.Login, len(reply.Files), len(paths))
+		return fmt.Errorf("%s returned %d files instead of %d", h.Login, len(reply.Files), len(paths))
 	}
 
 	h.unit = string(reply.Unit)

@@ -27,7 +27,8 @@ func (s *survey) checkIdentities() error {
 		return s.checkBootstrap()
 	}
 	if s.isForeign() && s.applies {
-		return fmt.Errorf("the machines have the cluster %s, and %s is of the cluster %s; if you recovered or rebuilt the cluster, delete %s; "+
+		return fmt.Errorf("the machines belong to cluster %s, but %s belongs to cluster %s; "+
+			"if you recovered or rebuilt the cluster, delete %s; "+
 			"otherwise read the runbook with: syllecta manual emergencies/started-empty.md",
 			members[0].ClusterID, s.dir.path(""), s.dir.clusterID, s.dir.path(clusterIDFile))
 	}
@@ -42,20 +43,21 @@ func (s *survey) checkIdentity(h *Host, members []*Host) error {
 	hasOtherID := h.NodeID != "" && h.NodeID != h.ID
 	switch {
 	case first != h:
-		return fmt.Errorf("%s and %s would both be the node %s", first.Login, h.Login, h.ID)
+		return fmt.Errorf("%s and %s would both have the node ID %s", first.Login, h.Login, h.ID)
 	case hasOtherID && h.Serving && s.applies:
-		return fmt.Errorf("%s runs the member %s, but %s calls it %s; if a colleague has replaced that node, your file is stale; "+
-			"otherwise name it %[2]s there again", h.Login, h.NodeID, s.FilePath, h.ID)
+		return fmt.Errorf("%s runs the member %s, but %s lists it as %s; if a colleague has replaced that node, your file is stale; "+
+			"otherwise change its id back to %[2]s", h.Login, h.NodeID, s.FilePath, h.ID)
 	case hasOtherID:
-		return fmt.Errorf("%s has the data of the node %s in %s; the new id %s needs an empty directory",
+		return fmt.Errorf("%s has data from node %s in %s; the new ID %s requires an empty data directory",
 			h.Login, h.NodeID, h.DataDir, h.ID)
 	case isMember && h.ClusterID != members[0].ClusterID:
 		return fmt.Errorf("%s and %s belong to different clusters, %s and %s",
 			members[0].Login, h.Login, members[0].ClusterID, h.ClusterID)
 	case isMember && lacksCertificates && !h.reinstalled:
-		return fmt.Errorf("%s has the data of a cluster in %s, but no certificates; manage such a cluster by hand", h.Login, h.DataDir)
+		return fmt.Errorf("%s has cluster data in %s, but no certificates; "+
+			"a cluster without node certificates must be managed manually", h.Login, h.DataDir)
 	case !isMember && h.Alone && len(s.Hosts) > 1 && keepsBootstrapSetting:
-		return fmt.Errorf("%s would create a cluster of its own; in its settings, replace the line for bootstrap by one for join",
+		return fmt.Errorf("%s would create a cluster of its own; in its settings, replace the bootstrap setting with join",
 			h.Login)
 	}
 	return s.checkCA(h)
@@ -70,7 +72,7 @@ func (s *survey) checkCA(h *Host) error {
 	if len(its) == 0 || shareCA(its, s.knownCAs()) || s.isRetired(h, its) {
 		return nil
 	}
-	return fmt.Errorf("%s was set up for a cluster whose CA is not in %s; name that cluster's directory with --dir",
+	return fmt.Errorf("%s was set up for a cluster whose CA is not in %s; specify that cluster's directory with --dir",
 		h.Login, s.dir.path(""))
 }
 
@@ -116,8 +118,8 @@ func (s *survey) checkBootstrap() error {
 	case s.applies:
 		return errors.New("no machine has a cluster's data; mount the disks, or add --bootstrap to create an empty cluster")
 	case len(absent) > 0:
-		return fmt.Errorf("none of these machines has a cluster, but %s also has the nodes %s, which may have one; name their machines, too, "+
-			"or add --bootstrap if those nodes are gone", s.dir.path(""), strings.Join(absent, ", "))
+		return fmt.Errorf("none of these machines has a cluster, but %s has certificates for other nodes (%s) that may still run one; "+
+			"list their machines as well, or add --bootstrap if those nodes are gone", s.dir.path(""), strings.Join(absent, ", "))
 	}
 	return nil
 }
@@ -132,7 +134,7 @@ func (s *survey) checkNew(view *types.Cluster) error {
 		if !listed || h.hasJoined {
 			return nil
 		}
-		return fmt.Errorf("%s lacks the data of the member %s in %s; mount its disk, or %w",
+		return fmt.Errorf("%s is missing the data of member %s in %s; mount its disk, or %w",
 			h.Login, id, h.DataDir, s.howToReplace(h, id))
 	})
 	if err != nil {
@@ -144,11 +146,11 @@ func (s *survey) checkNew(view *types.Cluster) error {
 func (s *survey) howToReplace(h *Host, id string) error {
 	switch {
 	case !s.applies:
-		return advise("remove %s if it is a member, and give it a new id, as in %[1]sb=%s", id, h.Login)
+		return advise("remove %s if it is a member, and give it a new ID, as in %[1]sb=%s", id, h.Login)
 	case id != h.ID:
-		return fmt.Errorf("name it %s in %s again, and add --replace %[1]s", id, s.FilePath)
+		return fmt.Errorf("change its id back to %s in %s, and add --replace %[1]s", id, s.FilePath)
 	}
-	return advise("give it a new id with %s", phrase{command{replace: []string{id}}, "--replace " + id})
+	return advise("give it a new ID with %s", phrase{command{replace: []string{id}}, "--replace " + id})
 }
 
 // memberLike returns the id of the member that has a machine's id or its Raft address.
@@ -165,10 +167,10 @@ func memberLike(view *types.Cluster, h *Host) (id string, found bool) {
 func (s *survey) checkLost() error {
 	return each(s.lost, func(h *Host) error {
 		if !h.installed && s.Package == nil {
-			return fmt.Errorf("%s: syllecta is not installed; name its package with --package", h.Login)
+			return fmt.Errorf("%s: syllecta is not installed; specify a Debian package with --package", h.Login)
 		}
 		if h.NodeID != "" && h.NodeID != h.ID {
-			return fmt.Errorf("%s has the data of the node %s in %s, not that of %s", h.Login, cli.Shorten(h.NodeID), h.DataDir, h.ID)
+			return fmt.Errorf("%s has data from node %s in %s, not from %s", h.Login, cli.Shorten(h.NodeID), h.DataDir, h.ID)
 		}
 		return s.checkCA(h)
 	})

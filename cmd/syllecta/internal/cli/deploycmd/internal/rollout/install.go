@@ -27,7 +27,7 @@ func (r installer) installPackage(ctx context.Context, h *Host) error {
 	h.outdated = false
 	h.edited = true
 	r.changed = true
-	r.out.done("%s has the package %s", h.ID, installed.Version)
+	r.out.done("%s has version %s installed", h.ID, installed.Version)
 	return nil
 }
 
@@ -50,7 +50,7 @@ func (r installer) installBundle(ctx context.Context, h *Host) (changed bool, er
 
 	switch {
 	case node.Changed && h.Serving:
-		r.out.done("%s has its current certificates", h.ID)
+		r.out.done("%s has up-to-date certificates", h.ID)
 	case node.Changed:
 		r.out.done("%s has started", h.ID)
 	}

@@ -80,10 +80,10 @@ func (s *session) awaitLock(holder string) error {
 
 	other := cmp.Or(string(reply.Holder), "another run")
 	if other == holder {
-		return cli.UsageErrorf("the machine %s is named twice", s.host.Login)
+		return cli.UsageErrorf("the machine %s is listed twice", s.host.Login)
 	}
 	return cli.Fail(cli.ExitConflict,
-		fmt.Errorf("%s is locked by %s; try again when that run has ended", s.host.Login, cli.Printable(other)))
+		fmt.Errorf("%s is locked by %s; try again when that run has finished", s.host.Login, cli.Printable(other)))
 }
 
 // renewLock shows the script that the run is alive, and ends the script's input when ctx ends.
@@ -100,7 +100,7 @@ func (s *session) renewLock(ctx context.Context) {
 func (h *Host) checkLock() error {
 	select {
 	case <-h.lockEnded:
-		return cli.Fail(cli.ExitUnreachable, errors.New(h.Login+": the connection that held its lock has ended"))
+		return cli.Fail(cli.ExitUnreachable, errors.New(h.Login+": the SSH connection that held the lock on this machine was closed"))
 	default:
 		return nil
 	}

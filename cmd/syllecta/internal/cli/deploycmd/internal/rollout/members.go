@@ -72,7 +72,7 @@ func (r converger) removeMember(ctx context.Context, id string) error {
 		if _, err := r.net.admin.RemoveNode(ctx, id, types.NodeRemoval{}); err != nil {
 			return err
 		}
-		return fmt.Errorf("%s still lists it", view.NodeID)
+		return fmt.Errorf("%s still lists it as a member", view.NodeID)
 	})
 	if err != nil {
 		return fmt.Errorf("%s was not removed: %w", id, err)
@@ -163,7 +163,7 @@ func (r converger) moveDataAside(ctx context.Context, h *Host) error {
 func (r converger) rename(h *Host) (err error) {
 	id := r.plan.newID(h.ID)
 	if r.plan.file, err = r.plan.file.Renamed(h.ID, id); err != nil {
-		return fmt.Errorf("giving %s the id %s: %w", h.Login, id, err)
+		return fmt.Errorf("assigning %s the ID %s: %w", h.Login, id, err)
 	}
 	h.ID = id
 	if err := r.plan.assignRevision(); err != nil {

@@ -147,7 +147,7 @@ func (p *plan) chooseFounders() error {
 // CheckFounders refuses a number of nodes that cannot create a cluster.
 func CheckFounders(ids []string) error {
 	if len(ids) == 0 || len(ids) > cluster.MaxBootstrapExpect {
-		return cli.UsageErrorf("a new cluster has at least one voter, and at most %d nodes; add the others afterwards",
+		return cli.UsageErrorf("a new cluster must start with at least one voter and at most %d nodes; add more nodes afterward",
 			cluster.MaxBootstrapExpect)
 	}
 	return nil
@@ -163,7 +163,7 @@ func (p *plan) keepEarlierFounders() error {
 		return nil
 	}
 	if len(p.founders) < len(earlier) {
-		return cli.UsageErrorf("the machines were set up to create a cluster of %d nodes; name that many voters", len(earlier))
+		return cli.UsageErrorf("the machines were set up to create a cluster of %d nodes; specify that many voters", len(earlier))
 	}
 
 	// Prefer the same founders as before. If one of them is missing, choose the same number of founders from the current

@@ -70,7 +70,7 @@ func (s *survey) withWayOut(err error) error {
 	case !isNoCAKey(err) || len(s.members()) == 0:
 		return err
 	case s.usesOperatorsCA():
-		return fmt.Errorf("%w; the nodes use your own CA, so let it sign their certificates, as described in: %s", err, certificatesRunbook)
+		return fmt.Errorf("%w; the nodes use your own CA, so sign their certificates with it, as described in: %s", err, certificatesRunbook)
 	case s.file == nil:
 		return fmt.Errorf("%w; to continue without it, list the nodes in %s, and create a new CA, which every client will need, with: %s",
 			err, s.FilePath, rotateCACommand)
@@ -82,7 +82,8 @@ func (s *survey) withWayOut(err error) error {
 // instead. It looks at the secrets, which include the members' CA even in a dry run from a fresh checkout.
 func (p *plan) checkRenewable() error {
 	if p.Renew && len(p.secrets[machine.CA]) == 0 {
-		return cli.UsageErrorf("--renew: %s has no CA, and neither have the machines; name the cluster's machines, or its directory with --dir",
+		return cli.UsageErrorf("--renew: %s has no CA, and neither do the machines; "+
+			"specify the cluster's machines, or its directory with --dir",
 			p.dir.path(""))
 	}
 	return nil

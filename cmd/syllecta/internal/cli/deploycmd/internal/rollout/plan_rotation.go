@@ -35,7 +35,7 @@ func planRotation(s survey, finish bool) (*plan, error) {
 		p.closing = advise("The nodes have only the current key. Earlier backups need the keys in %s.", p.dir.path(retiredKEKs))
 	case p.rotates == machine.KEK:
 		rotate = rotateKEK
-		p.closing = advise("Update your safe copy of %s. It keeps the old keys, because earlier backups need them.", path)
+		p.closing = advise("Update your backup copy of %s. The file still contains the old keys, because earlier backups need them.", path)
 	case p.rotates == machine.GossipKey:
 		rotate = rotateGossipKey
 		p.closing = advise("The nodes have only the new gossip key.")
@@ -59,7 +59,7 @@ func (p *plan) checkRotation() error {
 	}
 
 	if p.view == nil {
-		return cli.Fail(cli.ExitUnreachable, advise("no member responds; first run: %s", upCommand))
+		return cli.Fail(cli.ExitUnreachable, advise("no member is reachable; first run: %s", upCommand))
 	}
 	return p.checkMembersAreInFile()
 }
@@ -92,7 +92,7 @@ func (p *plan) checkMembersAreInFile() error {
 func (h *Host) checkHas(name string) error {
 	switch {
 	case !h.wasServing && name != machine.AdminToken:
-		return advise("%s does not serve; first run: %s", h.ID, upCommand)
+		return advise("%s is not serving requests; first run: %s", h.ID, upCommand)
 	case len(h.keys(name)) == 0:
 		return fmt.Errorf("%s has no %s", h.ID, name)
 	}
@@ -103,10 +103,10 @@ func (h *Host) checkHas(name string) error {
 func (h *Host) checkCanRotate(name string) error {
 	switch {
 	case name == machine.CA && h.needsIntermediate():
-		return fmt.Errorf("%s has a certificate of an intermediate CA, which this command would not replace; change that CA by hand",
+		return fmt.Errorf("%s has a certificate from an intermediate CA, which this command cannot replace; rotate that CA manually",
 			h.ID)
 	case name == machine.AdminToken && h.FeatureLevel == 0:
-		return fmt.Errorf("%s has 0.7.0, which cannot reload its token; upgrade first", h.ID)
+		return fmt.Errorf("%s runs 0.7.0, which cannot reload its admin token; upgrade first", h.ID)
 	}
 	return nil
 }
@@ -141,15 +141,15 @@ func (s *survey) secretNote(secret string) error {
 	keepsOldKey := name == machine.GossipKey && len(first) > 1
 	switch {
 	case name == machine.CA && s.usesOnlyNextCA():
-		return advise("a rotation of the CA is not finished; for the last step, run: %s", finishCACommand)
+		return advise("the CA rotation is not finished; for the last step, run: %s", finishCACommand)
 	case name == machine.CA && s.dir.has(NextCAFile):
-		return advise("a rotation of the CA is not finished; for the next step, run: %s", rotate)
+		return advise("the CA rotation is not finished; for the next step, run: %s", rotate)
 	case name == machine.CA && nodesDiffer && s.trustsSeveralCAs():
 		return s.describeOtherRotation()
 	case name == machine.AdminToken && len(s.revokedNodes()) > 0:
 		return advise("a revoked admin token still works on %s; run: %s", strings.Join(s.revokedNodes(), ", "), rotate)
 	case nodesDiffer || keepsOldKey:
-		return advise("the nodes have several versions of %s, as after an interrupted rotation; run: %s", name, rotate)
+		return advise("the nodes have several versions of %s, possibly because a rotation was interrupted; run: %s", name, rotate)
 	case len(first) > 0 && !keysIn(name, s.secrets[name]).has(first[0]):
 		return fmt.Errorf("the nodes keep their %s, which differs from %s", name, s.dir.path(name))
 	}

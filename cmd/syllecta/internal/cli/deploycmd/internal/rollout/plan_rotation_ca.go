@@ -83,7 +83,7 @@ func (p *plan) checkOrdinaryCARotation() error {
 func (p *plan) prepareRescue() error {
 	err := p.leaveOutFailing(p.Hosts, func(h *Host) error {
 		if h.ClusterID == "" || len(h.keys(machine.CA)) == 0 {
-			return fmt.Errorf("%s lacks the data or the certificates of a member", h.Login)
+			return fmt.Errorf("%s is missing its cluster data or its certificates", h.Login)
 		}
 		return nil
 	})
@@ -107,7 +107,7 @@ func (p *plan) prepareRescue() error {
 			"read the runbook with: syllecta manual emergencies/majority-lost.md", causesOf(p.absent)))
 	}
 	for _, a := range p.absent {
-		p.note(fmt.Sprintf("this rotation leaves out %s (%v)", a.id, a.cause))
+		p.note(fmt.Sprintf("this rotation skips %s (%v)", a.id, a.cause))
 	}
 	p.offline = p.where(func(h *Host) bool { return !h.wasServing || p.hasExpired(h) || p.missedRotation(h) })
 	return nil
@@ -152,7 +152,7 @@ func (p *plan) checkIsDown(a absence) error {
 		return nil
 	}
 	return advise("%w; %s is a healthy member, and a rotation without it would disconnect it; "+
-		"try again when ssh reaches its machine, or remove it with: %s", a.cause, a.id, command{remove: []string{a.id}})
+		"try again when its machine is reachable over SSH, or remove it with: %s", a.cause, a.id, command{remove: []string{a.id}})
 }
 
 // checkClock returns an error if a machine considers a certificate valid that has expired by the operator's clock.
@@ -162,7 +162,8 @@ func (p *plan) checkClock(h *Host) error {
 	if len(certs) == 0 || h.hasOwnHTTPCertificate() || h.Rejected || !p.now.After(certs[0].NotAfter) {
 		return nil
 	}
-	return fmt.Errorf("the certificate of %s has expired by this machine's clock, but not by its own; correct the wrong clock", h.ID)
+	return fmt.Errorf("the certificate of %s has expired according to this machine's clock, but not according to the node's; "+
+		"correct the clock that is wrong", h.ID)
 }
 
 // checkCanFinish returns an error unless this directory has done the rotation's first step. addsCA says that the run
@@ -172,7 +173,7 @@ func (p *plan) checkCanFinish(addsCA bool) error {
 	case !p.dir.has(NextCAFile) && p.trustsSeveralCAs():
 		return cli.Fail(cli.ExitConflict, p.describeOtherRotation())
 	case !p.dir.has(NextCAFile):
-		return cli.Fail(cli.ExitUsage, advise("%s has begun no rotation of the CA; first run: %s", p.dir.root, rotateCACommand))
+		return cli.Fail(cli.ExitUsage, advise("no CA rotation has been started in %s; first run: %s", p.dir.root, rotateCACommand))
 	case addsCA || len(p.dir.nextCA) == 0: // the first action reports a damaged file
 		return nil
 	}
@@ -187,7 +188,7 @@ func (p *plan) planFirstStep() {
 	// This directory cannot finish a rotation that was begun in another one. It may begin its own, because the other may
 	// be lost.
 	if !p.dir.has(NextCAFile) && p.trustsSeveralCAs() {
-		p.note("the nodes trust several CAs, so a colleague may have begun a rotation; this command adds a further CA, which no " +
+		p.note("the nodes trust several CAs, so a colleague may have started a rotation; this command adds another CA, which no " +
 			"client has yet, so give " + path + " to every client again before --finish")
 	}
 	p.actions = []action{addCA}
@@ -203,15 +204,15 @@ func (p *plan) planFinish() {
 	if len(p.absent) > 0 {
 		ids := idsOf(p.absent)
 		p.actions = append(p.actions, renewFromNextCA, awaitAll)
-		p.closing = cli.Fail(cli.ExitUnreachable, advise("the rotation is not finished, because it left out %s; "+
-			"the other nodes have certificates of the new CA, so every client needs %s, and your team's secret store needs %s; "+
+		p.closing = cli.Fail(cli.ExitUnreachable, advise("the rotation is not finished, because it skipped %s; "+
+			"the other nodes have certificates from the new CA, so every client needs %s, and your team's secret store needs %s; "+
 			"if a node is lost, run: %s, or: %s; if its machine is back, or you are adding the node, run: %s; afterwards, run: %s",
 			strings.Join(ids, ", "), ca, key, command{replace: ids}, command{remove: ids}, upCommand, finishCACommand.String()))
 		p.unfinished = true
 		return
 	}
 
-	clients := "Give " + ca + " to the clients again, so that they drop the old one, too."
+	clients := "Give " + ca + " to the clients again, so that they stop trusting the old CA."
 	if slices.Contains(p.actions, addCA) {
 		clients = "Give " + ca + " to every client now."
 	}
@@ -220,8 +221,8 @@ func (p *plan) planFinish() {
 }
 
 func (s *survey) describeOtherRotation() error {
-	return advise("a rotation of the CA is under way, but %s is missing; let whoever began the rotation finish it, "+
-		"or get that file from them; otherwise begin another rotation with: %s", s.dir.path(NextCAFile), rotateCACommand)
+	return advise("a CA rotation is in progress, but %s is missing; ask the person who started it to finish it or to send you that file; "+
+		"otherwise start another rotation with: %s", s.dir.path(NextCAFile), rotateCACommand)
 }
 
 func (s *survey) trustsSeveralCAs() bool {

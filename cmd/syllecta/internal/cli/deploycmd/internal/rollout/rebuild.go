@@ -53,7 +53,7 @@ func (r converger) replaceCA() error {
 		return err
 	}
 
-	r.out.Note("the cluster has a new CA, because the key of the old one is not here; every client needs the new " +
+	r.out.Note("the cluster has a new CA, because the old CA's key is not available; every client needs the new " +
 		r.dir.Path(machine.CA) + "; the old CA is in " + r.dir.Path(oldFiles))
 	return nil
 }

@@ -163,7 +163,7 @@ func (r recorder) moveProxyPassword(values settings.Values) error {
 		return err
 	}
 	if local == "" {
-		return errors.New("callback_proxy has another password than " + r.dir.Path(proxyPasswordFile))
+		return errors.New("the password in callback_proxy differs from the one in " + r.dir.Path(proxyPasswordFile))
 	}
 	values["callback_proxy"] = proxy
 	values["callback_proxy_password_file"] = local
@@ -193,7 +193,7 @@ func (r recorder) noteWhatStays(h *Host, values settings.Values) {
 		}
 	}
 	if len(staying) > 0 {
-		r.out.Note(h.ID + " keeps " + strings.Join(staying, ", ") + ", which " + r.plan.FilePath + " does not bring to a new machine")
+		r.out.Note(h.ID + " keeps " + strings.Join(staying, ", ") + ", which " + r.plan.FilePath + " does not copy to new machines")
 	}
 }
 
@@ -232,7 +232,8 @@ func (r recorder) saveFile() error {
 	}
 	if present, _ := readLocal(r.plan.FilePath); !bytes.Equal(present, r.plan.savedFile) {
 		r.plan.keepsFile = true
-		r.out.Note(r.plan.FilePath + " was edited during this run, and stays as it is; the nodes have what was applied in " + copyPath)
+		r.out.Note(r.plan.FilePath + " was edited during this run, and was not overwritten; " +
+			"the applied version is on the nodes in " + copyPath)
 		return nil
 	}
 
@@ -252,6 +253,6 @@ func (r recorder) saveFile() error {
 	}
 
 	r.plan.savedFile = r.plan.file.Text()
-	r.out.done("%s has revision %d", r.plan.FilePath, r.plan.file.Revision)
+	r.out.done("saved %s with revision %d", r.plan.FilePath, r.plan.file.Revision)
 	return nil
 }

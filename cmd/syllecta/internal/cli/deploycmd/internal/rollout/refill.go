@@ -148,7 +148,7 @@ func (w workdir) saveFresh(fresh map[string][]byte) error {
 		}
 	}
 	if len(names) > 0 {
-		w.out.done("%s has the members' %s", w.Path(""), strings.Join(names, ", "))
+		w.out.done("updated %s from the members: %s", w.Path(""), strings.Join(names, ", "))
 	}
 	return nil
 }

@@ -47,7 +47,7 @@ func (p *plan) review() error {
 
 	if p.makesCA {
 		for _, h := range p.Hosts {
-			p.addDifference(h.ID, "gets certificates of a new CA, which every client then needs")
+			p.addDifference(h.ID, "receives certificates from a new CA, which every client then needs")
 		}
 	}
 
@@ -128,9 +128,9 @@ func (p *plan) renewalReason(h *Host) string {
 		public := HostOf(o.PublicURL)
 		switch {
 		case name == machine.HTTPCert && public != "" && cert.VerifyHostname(public) != nil:
-			return "that lacks " + public
+			return "that is not valid for " + public
 		case o.Renew || cert.NotAfter.Before(o.RenewUntil):
-			return "that ends on " + cert.NotAfter.Format(time.DateOnly)
+			return "that expires on " + cert.NotAfter.Format(time.DateOnly)
 		}
 	}
 	return ""
@@ -160,11 +160,12 @@ func (p *plan) noteIgnored() error {
 	}
 
 	if len(ofDirectory) > 0 {
-		p.note(fmt.Sprintf("%s applies only to new machines on a command line, so the other nodes ignore its %s; move that to %s, "+
-			"and run cluster up without machines", p.dir.path(machine.Settings), strings.Join(sortedKeys(ofDirectory), ", "), p.FilePath))
+		p.note(fmt.Sprintf("%s applies only to new machines given as host arguments, so the other nodes ignore its %s; "+
+			"move those settings to %s, and run cluster up without host arguments",
+			p.dir.path(machine.Settings), strings.Join(sortedKeys(ofDirectory), ", "), p.FilePath))
 	}
 	if len(ofFile) > 0 {
-		p.note(fmt.Sprintf("the nodes differ from %s in %s; cluster up applies that file only without machines",
+		p.note(fmt.Sprintf("the nodes differ from %s in %s; cluster up applies that file only when run without host arguments",
 			p.FilePath, strings.Join(sortedKeys(ofFile), ", ")))
 	}
 	return nil
@@ -181,14 +182,14 @@ func (p *plan) reviewLevel() error {
 				p.Hosts[goesBack].packages.Offered)
 		}
 		if slices.ContainsFunc(members, func(h *Host) bool { return h.outdated }) {
-			p.note("this upgrade may raise the feature level, and the older release then no longer starts")
+			p.note("this upgrade may raise the feature level, after which the older release cannot start")
 		}
 		return nil
 	}
 
 	now := p.view.FeatureLevel
 	if goesBack >= 0 && p.Hosts[goesBack].supportedLevel() < now {
-		return fmt.Errorf("the cluster is at feature level %d, which %s does not know; see: syllecta manual UPGRADING.md",
+		return fmt.Errorf("the cluster is at feature level %d, which %s does not support; see: syllecta manual UPGRADING.md",
 			now, p.Hosts[goesBack].packages.Offered)
 	}
 
@@ -198,11 +199,11 @@ func (p *plan) reviewLevel() error {
 	}
 	settingsOfFile := func(h *Host) settings.Values { return p.file.SettingsOf(p.nodeOf(h)) }
 	if p.file != nil && p.levelWith(settingsOfFile) < after {
-		return fmt.Errorf("max_feature_level in %s holds the level only if the run applies that file; leave out the machines",
+		return fmt.Errorf("max_feature_level in %s takes effect only when that file is applied; run the command without host arguments",
 			p.FilePath)
 	}
-	p.note(fmt.Sprintf("this run raises the feature level from %d to %d, and older releases then no longer start; "+
-		"to keep the way back, stop now, and set max_feature_level = %[1]d in %[3]s", now, after, p.FilePath))
+	p.note(fmt.Sprintf("this run raises the feature level from %d to %d, after which older releases cannot start; "+
+		"to keep a downgrade possible, stop now, and set max_feature_level = %[1]d in %[3]s", now, after, p.FilePath))
 	return nil
 }
 
@@ -241,10 +242,10 @@ func (p *plan) reviewRemovals() error {
 		if !slices.Contains(p.leaving, id) && !p.knowsNode(id) {
 			return cli.UsageErrorf("--remove: neither %s nor the cluster has a node %q", p.FilePath, cli.Shorten(id))
 		}
-		p.addDifference(id, "is removed for good")
+		p.addDifference(id, "is removed permanently")
 	}
 	for _, h := range p.lost {
-		p.addDifference(h.ID, "is removed for good, and "+h.Login+" joins as "+p.newID(h.ID))
+		p.addDifference(h.ID, "is removed permanently, and "+h.Login+" joins as "+p.newID(h.ID))
 	}
 	return nil
 }
@@ -255,5 +256,6 @@ func (p *plan) refuseConflicts(conflicts []string) error {
 	}
 	return cli.Fail(cli.ExitConflict,
 		fmt.Errorf("somebody else may have made these changes: %s; to keep them, put the settings into %s, "+
-			"and delete your version of a file; to replace them, add --overwrite", strings.Join(conflicts, ", "), p.FilePath))
+			"and delete your local copy of any file that differs; to discard them, add --overwrite",
+			strings.Join(conflicts, ", "), p.FilePath))
 }

@@ -85,7 +85,7 @@ func TestChangeOfAMember(t *testing.T) {
 		"an old founder": {nodeA, "", map[string]string{copyPath: nodeA, service.ConfigFile: "bootstrap_expect = 1\n"}, "false [] [syllecta.toml]"},
 		"ignored lines": {nodeA + "raft_addr = '0.0.0.0:1'", "",
 			map[string]string{copyPath: nodeA, upgradedPath: "x", service.ConfigFile: "data_dir = '/never'\n"}, "true [] [syllecta.toml upgraded]"},
-		"the unit":       {nodeA + warn, "Environment=SYLLECTA_LOG_LEVEL=debug\n", nil, "its unit decides log_level"},
+		"the unit":       {nodeA + warn, "Environment=SYLLECTA_LOG_LEVEL=debug\n", nil, "the systemd unit overrides log_level"},
 		"another disk":   {nodeA + "data_dir = '/srv'", "", nil, "would start empty in /srv"},
 		"a missing file": {nodeA + "operator_token_file = 'x'", "", map[string]string{"/etc/syllecta/x": ""}, "operator_token_file in "},
 	} {

@@ -168,7 +168,7 @@ func (r rotator) rotateKEK(ctx context.Context) error {
 	old := r.plan.keysForNodes(machine.KEK)
 	if len(old) >= envelope.MaxKEKs {
 		return cli.Fail(cli.ExitConflict,
-			fmt.Errorf("the nodes have %d keys, the most that are allowed; first run: syllecta cluster rotate kek --finish",
+			fmt.Errorf("the nodes already have the maximum of %d keys; first run: syllecta cluster rotate kek --finish",
 				len(old)))
 	}
 
@@ -198,15 +198,16 @@ func (r rotator) rewrap(ctx context.Context, key string) error {
 		case result.Remaining > 0 && result.Rewrapped > 0:
 			return busyError{fmt.Errorf("%d data keys remain", result.Remaining)}
 		case result.Remaining > 0:
-			return fmt.Errorf("%d data keys remain, because others are changing them", result.Remaining)
+			return fmt.Errorf("%d data keys were not re-encrypted because of concurrent changes", result.Remaining)
 		}
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("encrypting the data keys again: %w", err)
+		return fmt.Errorf("re-encrypting the data keys: %w", err)
 	}
 	if len(result.Unreadable) > 0 {
-		return errors.New("some data keys need a key that no node has; read the runbook with: syllecta manual emergencies/kek-missing.md")
+		return errors.New("some data keys need a key-encryption key that no node has; " +
+			"read the runbook with: syllecta manual emergencies/kek-missing.md")
 	}
 	r.out.done("all data keys are encrypted with %s", id)
 	return nil

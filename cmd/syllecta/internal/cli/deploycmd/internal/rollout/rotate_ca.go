@@ -68,7 +68,8 @@ func (r rotator) dropOldCAs(ctx context.Context) error {
 		for name := range KeyOf {
 			certs := h.certificates(name)
 			if len(certs) > 0 && h.signedByItsCA(certs[0]) && !service.SignedBy(certs[0], parseCertificates(next)) {
-				return fmt.Errorf("%s has kept a certificate of the old CA that is dated later than the new one; check this machine's clock", h.ID)
+				return fmt.Errorf("%s kept its certificate from the old CA, because it is dated later than the new one; "+
+					"check this machine's clock", h.ID)
 			}
 		}
 	}

@@ -39,14 +39,14 @@ bash --norc -c 'while read -r -t %d; do :; done' 9>&-`
 // format string, whose argument is the package's size in bytes. It uses /var/lib, because /tmp may forbid running programs.
 // It also deletes packages that an earlier run has left behind after a power failure.
 const receivePackage = preamble + `
-command -v apt-get >/dev/null || fail "the package needs Debian or Ubuntu"
+command -v apt-get >/dev/null || fail "the package needs Debian or Ubuntu; for other systems, see: syllecta manual tasks/install-without-package.md"
 find /var/lib -maxdepth 1 -name "syllecta-package.??????" -mmin +30 -exec rm -r {} +
 dir=$(mktemp -d /var/lib/syllecta-package.XXXXXX)
 trap "rm -r $dir" EXIT
 trap "exit 1" HUP PIPE TERM
 deb=$dir/syllecta.deb size=%d
 head -c $size >"$deb" || fail "cannot store the package in /var/lib"
-[ "$(stat -c %%s "$deb")" = $size ] || fail "the package has not arrived whole"`
+[ "$(stat -c %%s "$deb")" = $size ] || fail "the package upload was incomplete"`
 
 // surveyWithPackage inspects the machine by running `syllecta install --survey`. It uses the binary from the package,
 // because the machine may have no binary yet, or an old binary that lacks `syllecta install`.
@@ -64,11 +64,11 @@ dpkg-deb -x "$deb" "$dir/files"
 PATH=$dir/files/usr/bin:$PATH`
 
 const surveyInstalled = preamble + `
-command -v syllecta >/dev/null || fail "syllecta is not installed; name its package with --package"
+command -v syllecta >/dev/null || fail "syllecta is not installed; specify a Debian package with --package"
 outdated=false back=false version= installed=` + surveyScript
 
 const surveyScript = `
-syllecta --help | grep -q "^ *install " || fail "this needs syllecta 0.7.0 or later; name such a package with --package"
+syllecta --help | grep -q "^ *install " || fail "syllecta 0.7.0 or later is required; specify a newer package with --package"
 echo "{\"outdated\":$outdated,\"goesBack\":$back,\"offered\":\"$version\",\"installed\":\"$installed\"}"
 syllecta install --survey`
 
@@ -80,7 +80,7 @@ syllecta install --survey`
 const installPackage = receivePackage + `
 export DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1
 dpkg --configure syllecta >/dev/null 2>&1 || true
-apt-get install -y -qq --no-remove --allow-downgrades -o DPkg::Lock::Timeout=300 "$deb" >"$dir/log" 2>&1 || fail "apt-get has failed: $(tail -n 8 "$dir/log")"
+apt-get install -y -qq --no-remove --allow-downgrades -o DPkg::Lock::Timeout=300 "$deb" >"$dir/log" 2>&1 || fail "apt-get failed: $(tail -n 8 "$dir/log")"
 echo "{\"version\":\"$(dpkg-deb -f "$deb" Version)\"}"`
 
 const installBundle = `
@@ -114,7 +114,7 @@ mkdir $stage
 trap 'rm -rf $stage "$new"' EXIT
 trap "" HUP PIPE
 cat >$stage/steps
-[ "$(tail -n 1 $stage/steps)" = end ] || fail "the change has not arrived whole"
+[ "$(tail -n 1 $stage/steps)" = end ] || fail "the upload of the changes was incomplete"
 user=$(systemctl show --value --property=User syllecta.service)
 user=$(id -un "${user:-syllecta}" 2>/dev/null) || user=root
 group=$(id -g "$user")

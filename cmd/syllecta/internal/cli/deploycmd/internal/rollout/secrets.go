@@ -126,6 +126,6 @@ func (w workdir) retireKEKs(keys keyList) error {
 	if err := w.Put(retiredKEKs, keysIn(machine.KEK, earlier).with(keys...).text()); err != nil {
 		return err
 	}
-	w.out.done("%s keeps %s", w.Path(retiredKEKs), cli.Count(len(keys), "old key"))
+	w.out.done("moved %s to %s", cli.Count(len(keys), "old key"), w.Path(retiredKEKs))
 	return nil
 }

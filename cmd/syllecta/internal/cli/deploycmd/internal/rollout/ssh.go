@@ -139,7 +139,7 @@ func (s *session) receive(reply any) error {
 			return nil
 		}
 	}
-	return cmp.Or(s.end(), fmt.Errorf("%s: the command has ended without a result", s.host.Login))
+	return cmp.Or(s.end(), fmt.Errorf("%s: the remote command exited without a result", s.host.Login))
 }
 
 // end closes the command's input, and waits for it.
@@ -154,7 +154,7 @@ func (s *session) end() error {
 	stderr := strings.TrimSpace(string(s.errors))
 	reason := cmp.Or(strings.TrimPrefix(stderr, "syllecta: "), err.Error())
 	if s.cmd.ProcessState.ExitCode() == sshFailed {
-		return cli.Fail(cli.ExitUnreachable, fmt.Errorf("%s: ssh has failed: %s", s.host.Login, reason))
+		return cli.Fail(cli.ExitUnreachable, fmt.Errorf("%s: ssh failed: %s", s.host.Login, reason))
 	}
 	return fmt.Errorf("%s: %s", s.host.Login, reason)
 }
@@ -186,7 +186,8 @@ func (h *Host) logIn(ctx context.Context, t *cli.Terminal) error {
 	keyboard, isFile := t.In.(*os.File)
 	if !isFile || !cli.IsTerminal(keyboard) {
 		return cli.Fail(cli.ExitNotAuthorised,
-			fmt.Errorf("%s: sudo is not allowed, or needs a password, which can be typed only at a terminal", h.Login))
+			fmt.Errorf("%s: sudo is not allowed, or needs a password, which requires a terminal; "+
+				"use passwordless sudo, or run this command in a terminal", h.Login))
 	}
 	password, err := askPassword(keyboard, t.Err, "Password for sudo as "+cli.Printable(h.Login)+": ")
 	if err != nil {

@@ -49,7 +49,7 @@ func (p *plan) missedChanges() []string {
 }
 
 func (p *plan) refuseStaleFile() error {
-	fetch := phrase{command{deletesFile: true, namesMachines: true}, "delete the file and name the machines to fetch it"}
+	fetch := phrase{command{deletesFile: true, namesMachines: true}, "delete the file and pass the machines as arguments to fetch it"}
 	return cli.Fail(cli.ExitConflict, advise("your file is stale: %s, which has %s; get that revision, or %s",
 		p.staleness(), strings.Join(p.missedChanges(), ", "), fetch))
 }

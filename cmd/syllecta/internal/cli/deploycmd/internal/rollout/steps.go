@@ -52,7 +52,7 @@ func (h *Host) takeIn(ctx context.Context, in stage, steps []step) error {
 	var input bytes.Buffer
 	for _, s := range steps {
 		if strings.Contains(s.target, "\n") {
-			return fmt.Errorf("%s: the path %q has a line break", h.Login, s.target)
+			return fmt.Errorf("%s: the path %q contains a line break", h.Login, s.target)
 		}
 		fmt.Fprintf(&input, "%s\n%s\n%s\n", s.verb, s.target, base64.StdEncoding.EncodeToString(s.content))
 	}

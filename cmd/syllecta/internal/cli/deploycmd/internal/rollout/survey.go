@@ -90,11 +90,11 @@ func (s *survey) withRemovalHint(failed []absence) error {
 	staysMember := func(id string) bool { return !slices.Contains(s.Replace, id) }
 	switch {
 	case !s.applies && len(failed) < len(s.Hosts) && cli.ExitCode(err) == cli.ExitUnreachable:
-		return fmt.Errorf("%w; if the machine of a member is lost, leave it out", err)
+		return fmt.Errorf("%w; if a member's machine is lost, omit it from the arguments", err)
 	case !s.applies:
 		return err
 	case !slices.ContainsFunc(ids, staysMember):
-		return advise("%w; --replace needs a working machine, so name a new one in %s, or remove the node with: %s",
+		return advise("%w; --replace needs a working machine, so specify a new one in %s, or remove the node with: %s",
 			err, s.FilePath, command{remove: ids})
 	case len(s.file.Nodes)-len(s.leaving)-len(s.lost) <= 1: // no node would be left
 		return err

@@ -21,7 +21,8 @@ func receiveSurvey(s *survey, running *session) error {
 		return err
 	}
 	if h.packages.GoesBack && !s.applies {
-		return fmt.Errorf("%s: the package has version %s, and the machine has the newer %s; to go back, leave out the machines",
+		return fmt.Errorf("%s: the package has version %s, and the machine has the newer %s; "+
+			"to downgrade, run the command without host arguments",
 			h.Login, h.packages.Offered, h.packages.Installed)
 	}
 	h.outdated = h.packages.Outdated

@@ -53,6 +53,6 @@ func (w workdir) recordSynchronised(ctx context.Context, p *plan) {
 		return
 	}
 	if err := w.Put(synchronisedFile, []byte(strings.Join(versions, "\n")+"\n")); err != nil {
-		w.out.Note(err.Error() + "; your next edit of a file that a setting names may need --overwrite")
+		w.out.Note(err.Error() + "; the next time you edit a file that a setting refers to, you may need --overwrite")
 	}
 }

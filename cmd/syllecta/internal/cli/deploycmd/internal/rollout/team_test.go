@@ -136,7 +136,7 @@ func TestLostLockStopsCommands(t *testing.T) {
 	ended := make(chan struct{})
 	close(ended)
 	h := &Host{Login: "a", lockEnded: ended}
-	if err := h.take(t.Context(), stopStep); err == nil || !strings.Contains(err.Error(), "held its lock has ended") {
+	if err := h.take(t.Context(), stopStep); err == nil || !strings.Contains(err.Error(), "held the lock on this machine was closed") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -81,7 +81,7 @@ func awaitRelay(conn net.Conn, host, port string) error {
 	var greeting strings.Builder
 	for !strings.HasSuffix(greeting.String(), relayOpen+"\n") {
 		if greeting.Len() == maxGreetingBytes {
-			return errors.New("the login prints too much")
+			return errors.New("the login scripts print too much output")
 		}
 		if _, err := io.CopyN(&greeting, conn, 1); err != nil {
 			return err

@@ -58,7 +58,7 @@ func (r converger) prepareDirectory(ctx context.Context) (err error) {
 	}
 	if r.plan.makesCA {
 		if err := r.replaceCA(); err != nil {
-			return fmt.Errorf("making a new CA: %w", err)
+			return fmt.Errorf("creating a new CA: %w", err)
 		}
 	}
 	if len(r.plan.founders) > 0 {

@@ -36,7 +36,7 @@ type result struct {
 
 // welcome gives a new cluster its first tenant, and prints the operator's next steps.
 func (r greeter) welcome(ctx context.Context) error {
-	installs := r.plan.dir.bootstrapping() // saving the cluster's id, below, ends the bootstrap
+	installs := r.plan.dir.bootstrapping() // saving the cluster ID, below, ends the bootstrap
 	view, err := r.awaitHealthyView(ctx)
 	if err != nil {
 		return err
@@ -44,11 +44,11 @@ func (r greeter) welcome(ctx context.Context) error {
 	r.out.done("%d of %s healthy, led by %s", view.HealthyVoters, cli.Count(view.Voters, "voter"), view.LeaderID)
 
 	if r.plan.isForeign() {
-		r.out.Note("the cluster has another id than " + r.dir.Path(clusterIDFile) +
+		r.out.Note("the cluster ID differs from the one in " + r.dir.Path(clusterIDFile) +
 			"; if you recovered or rebuilt it, delete that file; " +
 			"otherwise read the runbook with: syllecta manual emergencies/started-empty.md")
 	} else if err := r.dir.save(clusterIDFile, view.ClusterID); err != nil {
-		return fmt.Errorf("saving the cluster's id: %w", err)
+		return fmt.Errorf("saving the cluster ID: %w", err)
 	}
 
 	// If the operator's directory has an API key, it has been used for a cluster before. If that cluster was lost, the new
@@ -102,17 +102,18 @@ func (r greeter) printResult(ctx context.Context, installs bool) error {
 	if r.showsLink(installs) {
 		link, err := r.net.admin.CreateSignInLink(ctx, types.NewSignInLink{Name: "cluster up", LinkSeconds: linkSeconds})
 		if err != nil {
-			r.out.Note("there is no link to the Backoffice: " + err.Error())
+			r.out.Note("could not create a Backoffice sign-in link: " + err.Error())
 		} else {
 			out.Backoffice = link.URL
 		}
 	}
 
 	text := out.exports() + "\n" + r.closingText(dir)
+	text += "\nNext, set the variables above in your shell, and check the cluster with `syllecta doctor`.\n"
 	if out.Backoffice != "" {
 		text = "Open " + cli.Printable(out.Backoffice) + "\n\n" + text
 	} else {
-		text += "With these variables, `syllecta backoffice --open` opens the Backoffice.\n"
+		text += "To open the Backoffice (the web UI), run `syllecta backoffice --open`.\n"
 	}
 	return r.out.Print(out, func() error { return r.out.PrintText("\n" + text) })
 }
@@ -139,7 +140,7 @@ func (out result) exports() string {
 
 // closingText returns the last lines of a run's output. dir is the absolute path of the operator's directory.
 func (r greeter) closingText(dir string) string {
-	text := "Keep " + cli.Printable(dir) + " safe: it has the cluster's secrets. With it, " + cli.Printable(r.plan.FilePath) +
+	text := "Keep " + cli.Printable(dir) + " safe: it contains the cluster's secrets. With it, " + cli.Printable(r.plan.FilePath) +
 		" and a backup, you can rebuild the cluster.\n"
 	if r.changed && r.dir.CanSign() == nil {
 		text += "Put " + cli.Printable(filepath.Join(dir, CAKeyFile)) + " into your team's secret store. No node of the cluster has it, " +
@@ -153,7 +154,7 @@ func (r greeter) closingText(dir string) string {
 	}
 	text += "Nothing was changed"
 	if r.recorded {
-		text += " but the nodes' copy of the file"
+		text += " except the nodes' copy of the file"
 	}
 	return text + ".\n"
 }
@@ -165,9 +166,9 @@ func (r greeter) warn(ctx context.Context, view *types.Cluster) {
 		named := r.plan.where(func(h *Host) bool { return h.ID == n.ID })
 		switch {
 		case len(named) == 0 && r.plan.applies:
-			r.out.Note(n.ID + " is not in " + r.plan.FilePath + ", and stays a member as it is; only --remove " + n.ID + " removes it")
+			r.out.Note(n.ID + " is not in " + r.plan.FilePath + ", and remains a member, unchanged; to remove it, use --remove " + n.ID)
 		case len(named) == 0:
-			r.out.Note(n.ID + " was not named, and stays a member as it is")
+			r.out.Note(n.ID + " was not listed, and remains a member, unchanged")
 		case named[0].settings.Plain("bootstrap_expect") != "0" || named[0].settings.Plain("bootstrap") == "true":
 			bootstrap = append(bootstrap, n.ID)
 		}
@@ -175,10 +176,10 @@ func (r greeter) warn(ctx context.Context, view *types.Cluster) {
 
 	if len(bootstrap) > 0 {
 		r.out.Note(strings.Join(bootstrap, ", ") + " would bootstrap an empty cluster if the data disks were not mounted; " +
-			"to end that, run cluster up without machines")
+			"to prevent that, run cluster up without host arguments")
 	}
 	if view.LacksBackups() {
-		r.out.Note("no node makes scheduled backups; set backup_dir or backup_url in " + r.plan.FilePath +
+		r.out.Note("scheduled backups are not configured; set backup_dir or backup_url in " + r.plan.FilePath +
 			", and see: syllecta manual tasks/backup.md")
 	}
 	for _, note := range r.plan.secretNotes() {
@@ -238,7 +239,7 @@ func (r greeter) tryFirstRecord(ctx context.Context, apiKey string) error {
 			return "hello at " + time.Now().UTC().Format(time.TimeOnly), nil
 		})
 		if err != nil {
-			return fmt.Errorf("the first record: %w", err)
+			return fmt.Errorf("testing the cluster with a first record: %w", err)
 		}
 		if runs > 1 {
 			return fmt.Errorf("%s did not replay the record that %s has saved", last.ID, first.ID)

@@ -64,6 +64,9 @@ func TestWhoGetsASignInLink(t *testing.T) {
 			if got := len(api.Requests) > 0; got != c.wantLink {
 				t.Errorf("a link was created: %t, want %t", got, c.wantLink)
 			}
+			if got := strings.Contains(out.String(), "\nNext, set the variables above"); got == c.json {
+				t.Errorf("the output gives the next step: %t, want %t:\n%s", got, !c.json, &out)
+			}
 			wantHint := !c.wantLink && !c.json
 			if got := strings.Contains(out.String(), "syllecta backoffice"); got != wantHint {
 				t.Errorf("the output mentions syllecta backoffice: %t, want %t:\n%s", got, wantHint, &out)

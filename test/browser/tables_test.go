@@ -1,0 +1,61 @@
+package browser
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+// longOwner is wider than the column of owners can become.
+const longOwner = "checkout-service-7d9f8b6c5-x2k9q/5f0c2a9e"
+
+// TestRecordTablesFitEveryWidth fills the tables of records with long values, and resizes the window in steps of one rem.
+// The layouts change at whole rems, so this includes the narrowest window of each layout.
+func TestRecordTablesFitEveryWidth(t *testing.T) {
+	testcluster.Nightly(t)
+	t.Parallel()
+	b := openTab(t, true)
+	d := startDev(t)
+	b.signIn(d)
+	addWideRecords(t, d)
+
+	// A key that is squeezed into a narrower column is unreadable, even if the page does not scroll.
+	const minKeyWidth = 100
+	for _, state := range []string{"lapsed", "locked", "any"} {
+		b.open(d.Nodes[0].URL + "/backoffice/t/demo/records?state=" + state)
+		b.see("payout-")
+		must(evaluate[bool](b, `paused = true`))
+		for width := int64(320); width <= 1440; width += 16 {
+			b.show(view{width, "light"})
+			if got := must(evaluate[int64](b, `document.documentElement.scrollWidth`)); got > width {
+				t.Errorf("%s, %d px: the page is %d px wide", state, width, got)
+			}
+			if got := must(evaluate[int64](b, `document.querySelector('td.key').offsetWidth`)); got < minKeyWidth {
+				t.Errorf("%s, %d px: the key's column is %d px wide, want at least %d", state, width, got, minKeyWidth)
+			}
+		}
+		b.photograph("records-wide-" + state)
+	}
+}
+
+// addWideRecords adds a lapsed lock, a held lock and a completed record with long keys and owners. Each lock was taken over.
+func addWideRecords(t *testing.T, d *dev) {
+	claimOf := func(name string) types.Claim {
+		return types.Claim{Scope: "payouts", Key: "payout-" + name + strings.Repeat("-0123456789abcdef", 3), Owner: longOwner + "a"}
+	}
+	takeOver(t, d.demo, claimOf("completed"), longOwner+"b", `{"status":"paid"}`)
+
+	for name, leaseMs := range map[string]int64{"lapsed": shortLeaseMs, "held": 3_600_000} {
+		claim := claimOf(name)
+		claim.LockMs = new(int64(shortLeaseMs))
+		must(d.demo.ClaimRecord(t.Context(), claim))
+		claim.Owner = longOwner + "b"
+		claim.LockMs = &leaseMs
+		testcluster.Eventually(t, "the lock is taken over", func() bool { return must(d.demo.ClaimRecord(t.Context(), claim)).Locked })
+	}
+	testcluster.Eventually(t, "the lock has lapsed", func() bool {
+		return len(must(d.demo.Locks(t.Context(), types.LockQuery{State: "lapsed", Prefix: "payout-lapsed"})).Records) > 0
+	})
+}
