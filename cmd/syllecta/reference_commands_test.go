@@ -20,7 +20,7 @@ const commandsIntro = "# All commands\n\n" +
 	"If a flag's description includes an environment variable in square brackets, you can set that variable instead of the flag.\n\n" +
 	"Most commands connect to a cluster. Specify its address with `--server`, and authenticate with `--admin-token-file` or `--api-key-file`.\n" +
 	"See [Common flags](#common-flags). A file that a command reads only once " +
-	"[can be a pipe](../tasks/keys.md#read-a-secret-from-a-password-manager).\n"
+	"[can be a pipe](operating-details.md#read-a-secret-from-a-password-manager).\n"
 
 func commandsPage(t *testing.T) string {
 	t.Helper()

@@ -22,7 +22,7 @@ This page lists every configuration setting of a node. To change a setting for t
 If you configure a node directly, you can specify each setting as a flag, an environment variable or a key in the node's TOML file.
 Flags override environment variables, which override the file.
 See the [configuration guide](../tasks/configure.md#configure-a-node-directly) for the location of the file,
-[the formats of durations and sizes](../tasks/configure.md#value-formats), and
+[the formats of durations and sizes](operating-details.md#value-formats), and
 [the defaults that differ under systemd](../tasks/configure.md#the-systemd-service).
 
 If a setting accepts several values, repeat its flag, or separate the values with commas.
