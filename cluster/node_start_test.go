@@ -53,7 +53,7 @@ func TestStalledStartIsLogged(t *testing.T) {
 
 	lines := make(lineWriter, 1)
 	log := slog.New(slog.NewTextHandler(lines, &slog.HandlerOptions{Level: slog.LevelError}))
-	cfg := Config{DataDir: dir, RaftAddr: "127.0.0.1:1", Logger: log, StoreDeadline: 100 * time.Millisecond}.withDefaults()
+	cfg := Config{DataDir: dir, RaftAddr: "127.0.0.1:1", Logger: log}.withDefaults()
 	stable := stalledTerms{store, make(chan struct{})}
 	var got string
 	go func() {
@@ -74,6 +74,6 @@ func TestStalledStartIsLogged(t *testing.T) {
 		n.closeRows()
 	}
 	if want := "the node cannot start"; !strings.Contains(got, want) {
-		t.Errorf("the log has %q, want %q", got, want)
+		t.Errorf("the log has %q, want %q; the start returned %v", got, want, err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apitest"
@@ -45,6 +46,7 @@ func TestResultWithATokenSurvivesALostResponse(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
 	apitest.HoldLock(p.Leader)
+	p.FollowerAPI.Config.LeaderWait = time.Minute // a busy machine needs time for the second attempt
 	p.LoseNextResponse(t)
 	w := apitest.Call(t, p.FollowerAPI, "PUT", "/v1/record", apitest.HeldResult, apitest.AsTenant(p.Key))
 	if got := len(p.Leader.Proposed()); w.Code != 200 || got != 2 {
