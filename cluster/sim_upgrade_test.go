@@ -27,7 +27,7 @@ func TestSimUpgrade(t *testing.T) {
 			return err
 		}
 		for i, s := range c.nodes {
-			wantRefused(t, propose(), ReasonUpgradePending, fmt.Sprint("feature level ", later), fmt.Sprint("is at ", fsm.FeatureLevel))
+			wantRefused(t, propose(), ReasonUpgradePending, fmt.Sprint("feature level ", later), fmt.Sprint("is at level ", fsm.FeatureLevel))
 			c.stop(s)
 			if i == len(c.nodes)-1 {
 				// It supported the next level when it last responded, and may return with the release before.
