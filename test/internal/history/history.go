@@ -102,9 +102,6 @@ func (h *History) HasAtLeast(times int, all ...string) bool {
 	return !slices.ContainsFunc(all, func(what string) bool { return h.counts[what] < times })
 }
 
-// checkTimeout limits the search for an order of one key's operations.
-const checkTimeout = 2 * time.Minute
-
 // maxShownFaults limits how many keys the error of Check lists.
 const maxShownFaults = 3
 
@@ -117,11 +114,11 @@ func (h *History) Check() error {
 	var faults []error
 	for _, key := range h.Keys() {
 		ops := h.byKey[key]
-		switch porcupine.CheckOperationsTimeout(recordModel, porcupineOperations(ops), checkTimeout) {
+		switch search(ops) {
 		case porcupine.Ok:
 			continue
 		case porcupine.Unknown:
-			faults = append(faults, fmt.Errorf("no order of the %d operations on %q was found in time", len(ops), key))
+			faults = append(faults, fmt.Errorf("no order of the operations on %q was found in time:\n%s", key, listing(ops)))
 		default:
 			faults = append(faults, fmt.Errorf("no order of the operations on %q is linearizable:\n%s", key, listing(ops)))
 		}
@@ -141,17 +138,17 @@ const repeatedAfter = int64(3 * time.Second)
 // does.
 const forwardedAgainAfter = int64(50 * time.Millisecond)
 
-func porcupineOperations(ops []*Operation) []porcupine.Operation {
-	var all []porcupine.Operation
+// attempts returns everything that may have reached the key: the operations that were not refused, and the first attempts
+// of repeated claims.
+func attempts(ops []*Operation) []*Operation {
+	var all []*Operation
 	for _, o := range ops {
 		if o.Result == Refused {
 			continue
 		}
-		op := porcupine.Operation{ClientId: o.Client, Input: o, Call: o.Call, Return: o.End}
-		all = append(all, op)
+		all = append(all, o)
 		if mayHaveBeenRepeated(o) {
-			op.Input = lostAttempt(*o)
-			all = append(all, op)
+			all = append(all, lostAttempt(*o))
 		}
 	}
 	return all

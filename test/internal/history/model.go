@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"math"
 	"time"
-
-	"github.com/anishathalye/porcupine"
 )
 
 // Verb is what an operation asks for.
@@ -121,7 +119,7 @@ type keyState struct {
 	givenBack bool
 	body      string // set if completed is true
 	// since is the earliest instant at which the key can have been in this state. If the state could only be reached after a
-	// lease had expired, `since` is the end of the last such lease.
+	// lease had expired, or after an unanswered operation was called, `since` is the last such instant.
 	since int64
 	// goneBy applies only to locks of the Redis-compatible endpoint. It is the instant by which the lock must be gone: calls
 	// that begin later must not find it.
@@ -327,17 +325,3 @@ func releaseSteps(s keyState, o *Operation) []keyState {
 		return cannot
 	}
 }
-
-// recordModel is the model for porcupine, one key at a time.
-var recordModel = (&porcupine.NondeterministicModel{
-	Init: func() []any { return []any{keyState{}} },
-	Step: func(state, input, _ any) []any {
-		var next []any
-		for _, s := range steps(state.(keyState), input.(*Operation)) {
-			next = append(next, s)
-		}
-		return next
-	},
-	DescribeOperation: func(input, _ any) string { return input.(*Operation).String() },
-	DescribeState:     func(state any) string { return fmt.Sprintf("%+v", state) },
-}).ToModel()
