@@ -279,12 +279,13 @@ func (c *Cluster) Term() (term uint64) {
 // MakeLeader transfers the leadership to n, and waits until n leads.
 func (c *Cluster) MakeLeader(n *Node) {
 	c.T.Helper()
+	var last Answer
 	testcluster.Eventually(c.T, n.Name+" leads", func() bool {
 		if c.Leader() == n {
 			return true
 		}
-		NewClient(c.Leader().URL(), AdminToken).Following().Call(http.MethodPost, "/v1/admin/leader",
+		last = NewClient(c.Leader().URL(), AdminToken).Following().Call(http.MethodPost, "/v1/admin/leader",
 			Encode(map[string]any{"nodeId": n.Name}))
 		return c.Leader() == n
-	})
+	}, func() string { return "the last transfer got " + last.String() })
 }
