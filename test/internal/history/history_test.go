@@ -158,6 +158,8 @@ func listenerCases() []modelCase {
 		{"a denied SET of a free key", false, []Operation{at(1, 2, denied)}},
 		{"a denied SET that stays", false, []Operation{a, at(3, 6, denied), at(4, 5, op(Release, "a", Done)),
 			at(7, 8, op(Get, "b", Locked))}},
+		{"a denied SET that stays until an unanswered call", false, []Operation{a, at(3, 6, denied),
+			at(4, 4, op(Release, "a", Done)), at(5, 5, op(Get, "b", Locked)), unanswered(7, op(Release, "z", Unknown))}},
 		{"a SET that is repeated after DEL", true, []Operation{at(1, 4, b), at(2, 3, op(Delete, "", Done)),
 			at(5, 6, op(Get, "b", Locked))}},
 		{"a SET that is repeated after its lease", true, []Operation{at(1, 20, denied), at(2, 3, op(Get, "b", Locked)),

@@ -1,6 +1,8 @@
 package history
 
 import (
+	"cmp"
+	"context"
 	"slices"
 	"time"
 
@@ -12,29 +14,46 @@ const checkTimeout = 2 * time.Minute
 
 // search looks for an order of one key's operations that the model allows and that agrees with real time.
 //
-// Porcupine orders only the operations that have ended. An operation that never ended fits almost anywhere, so porcupine
-// would try every subset of those in every order, and a single outage can leave dozens of them. Instead, the model lets
-// them take effect before each of its steps: see [possibilities.after].
+// An unanswered operation never ends, so it fits almost anywhere. Porcupine would try every subset of such operations in
+// every order, and a single outage can leave dozens of them. So porcupine orders the other operations, and the model lets
+// unanswered ones take effect before each of its steps: see [possibilities.after].
 func search(ops []*Operation) porcupine.CheckResult {
-	var ended, unanswered []*Operation
-	for _, o := range attempts(ops) {
-		if o.Result == Unknown && o.End == EndOfTime {
-			unanswered = append(unanswered, o)
-		} else {
-			ended = append(ended, o)
-		}
-	}
+	ordered, unanswered := setAsideUnanswered(attempts(ops))
 	model := porcupine.Model{
-		Init: func() any { return possibilities{keyState{}: {{}}} },
-		Step: func(state, input, _ any) (bool, any) {
-			next := state.(possibilities).after(input.(*Operation), unanswered)
+		Init: func() any {
+			initial := make(possibilities)
+			initial.add(possibility{}) // a free key
+			return initial
+		},
+		StepContext: func(ctx context.Context, state, input, _ any) (bool, any) {
+			next := state.(possibilities).after(ctx, input.(*Operation), unanswered)
 			return len(next) > 0, next
 		},
 		Equal: func(a, b any) bool {
-			return a.(possibilities).coverAll(b.(possibilities)) && b.(possibilities).coverAll(a.(possibilities))
+			return a.(possibilities).includeAll(b.(possibilities)) && b.(possibilities).includeAll(a.(possibilities))
 		},
 	}
-	return porcupine.CheckOperationsTimeout(model, porcupineOperations(ended), checkTimeout)
+	return porcupine.CheckOperationsTimeout(model, porcupineOperations(ordered), checkTimeout)
+}
+
+// setAsideUnanswered separates the operations that have no result and no end from those that porcupine must order.
+//
+// The unanswered operation that was called last stays with the ordered ones, because its call proves that time has passed:
+// see keyState.goneBy. Wherever it fits, the earlier ones fit without an effect.
+func setAsideUnanswered(ops []*Operation) (ordered, unanswered []*Operation) {
+	for _, o := range ops {
+		if o.Result == Unknown && o.End == EndOfTime {
+			unanswered = append(unanswered, o)
+		} else {
+			ordered = append(ordered, o)
+		}
+	}
+	if len(unanswered) == 0 {
+		return ordered, nil
+	}
+	slices.SortStableFunc(unanswered, func(a, b *Operation) int { return cmp.Compare(a.Call, b.Call) })
+	last := len(unanswered) - 1
+	return append(ordered, unanswered[last]), unanswered[:last]
 }
 
 func porcupineOperations(ops []*Operation) []porcupine.Operation {
@@ -52,13 +71,13 @@ type possibility struct {
 	used  []*Operation
 }
 
-// kind is the state apart from its time. Only possibilities of the same kind can cover each other.
-func (p possibility) kind() keyState {
+func (p possibility) stateWithoutSince() keyState {
 	p.state.since = 0
 	return p.state
 }
 
-// covers reports whether everything that can follow q can also follow p. Both must be of the same kind.
+// covers reports whether everything that can follow q can also follow p, because p is no later than q and has used no other
+// operations. Their states must be equal, apart from `since`.
 func (p possibility) covers(q possibility) bool {
 	if p.state.since > q.state.since {
 		return false
@@ -71,46 +90,47 @@ func (p possibility) covers(q possibility) bool {
 	return true
 }
 
-// possibilities groups possibilities by their kind. None of them covers another, which keeps their number small.
+// possibilities groups possibilities by stateWithoutSince. None of them covers another, which keeps their number small.
 type possibilities map[keyState][]possibility
 
-func (ps possibilities) cover(q possibility) bool {
-	return slices.ContainsFunc(ps[q.kind()], func(p possibility) bool { return p.covers(q) })
+// include reports whether one of the possibilities covers q.
+func (ps possibilities) include(q possibility) bool {
+	return slices.ContainsFunc(ps[q.stateWithoutSince()], func(p possibility) bool { return p.covers(q) })
 }
 
-func (ps possibilities) coverAll(others possibilities) bool {
-	return !slices.ContainsFunc(others.list(), func(q possibility) bool { return !ps.cover(q) })
+func (ps possibilities) includeAll(others possibilities) bool {
+	return !slices.ContainsFunc(others.list(), func(q possibility) bool { return !ps.include(q) })
 }
 
 // add reports whether p is new, which means that no other possibility covers it.
 func (ps possibilities) add(p possibility) bool {
-	if ps.cover(p) {
+	if ps.include(p) {
 		return false
 	}
-	kept := slices.DeleteFunc(ps[p.kind()], p.covers)
-	ps[p.kind()] = append(kept, p)
+	kept := slices.DeleteFunc(ps[p.stateWithoutSince()], p.covers)
+	ps[p.stateWithoutSince()] = append(kept, p)
 	return true
 }
 
 func (ps possibilities) list() (all []possibility) {
-	for _, ofOneKind := range ps {
-		all = append(all, ofOneKind...)
+	for _, group := range ps {
+		all = append(all, group...)
 	}
 	return all
 }
 
-// after returns what is possible after the operation o, if any of the unanswered operations may take effect before it. It
-// does not change ps.
-func (ps possibilities) after(o *Operation, unanswered []*Operation) possibilities {
-	before := make(possibilities)
-	after := make(possibilities)
-	for queue := ps.list(); len(queue) > 0; queue = queue[1:] {
+// after returns what is possible after the operation o, allowing any of the unanswered operations to take effect first. It
+// does not change ps. If ctx ends, the result is incomplete, and porcupine ignores it.
+func (ps possibilities) after(ctx context.Context, o *Operation, unanswered []*Operation) possibilities {
+	visited := make(possibilities)
+	next := make(possibilities)
+	for queue := ps.list(); len(queue) > 0 && ctx.Err() == nil; queue = queue[1:] {
 		p := queue[0]
-		if p.state.since > o.End || !before.add(p) {
+		if p.state.since > o.End || !visited.add(p) {
 			continue
 		}
 		for _, s := range steps(p.state, o) {
-			after.add(possibility{s, p.used})
+			next.add(possibility{s, p.used})
 		}
 		for _, u := range unanswered {
 			if u.Call <= o.End {
@@ -118,7 +138,7 @@ func (ps possibilities) after(o *Operation, unanswered []*Operation) possibiliti
 			}
 		}
 	}
-	return after
+	return next
 }
 
 // effectsOf returns what is possible if the unanswered operation u changes the key's state now.

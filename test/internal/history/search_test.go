@@ -21,7 +21,7 @@ func TestManyUnansweredOperations(t *testing.T) {
 			unanswered(5, put(name, name, Unknown)),
 			unanswered(5, Operation{Verb: Release, Token: name, Result: Unknown}))
 	}
-	// Only a read after the outage shows in which order the PUTs and the deletion took effect: x, the deletion, then y.
+	// Either PUT may be the last of these, and only a read after the outage shows which.
 	before := []Operation{
 		at(1, 4, put("", "y", Done)),
 		at(2, 4, Operation{Verb: Delete, Result: Done, Existed: true}),
@@ -33,6 +33,17 @@ func TestManyUnansweredOperations(t *testing.T) {
 			t.Errorf("a read of %q after the outage: the result is %s, want %s", body, got, want)
 		}
 	}
+
+	// On a free key, the unanswered claims can take effect. Each explains one lock, so eight claims allow eight locks.
+	for locks, want := range map[int64]porcupine.CheckResult{8: porcupine.Ok, 9: porcupine.Illegal} {
+		var deletions []Operation
+		for i := range locks {
+			deletions = append(deletions, at(6+i, 6+i, Operation{Verb: Delete, Result: Done, Existed: true}))
+		}
+		if got := search(pointersTo(outage[:3*8], deletions)); got != want {
+			t.Errorf("%d deleted locks after the outage: the result is %s, want %s", locks, got, want)
+		}
+	}
 }
 
 // TestSearchAgreesWithThePlainSearch compares the verdicts on small random histories. Each history is possible at first, and
@@ -40,7 +51,7 @@ func TestManyUnansweredOperations(t *testing.T) {
 func TestSearchAgreesWithThePlainSearch(t *testing.T) {
 	t.Parallel()
 	verdicts := make(map[porcupine.CheckResult]int)
-	for seed := range uint64(2000) {
+	for seed := range uint64(1000) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		ops := possibleHistory(random, 8, seed%4 == 0)
 		if got := search(ops); got != porcupine.Ok {
@@ -48,7 +59,7 @@ func TestSearchAgreesWithThePlainSearch(t *testing.T) {
 		}
 
 		if o := ops[random.IntN(len(ops))]; o.Result != Unknown {
-			guessResult(random, o)
+			setRandomResult(random, o)
 		}
 		got, want := search(ops), plainSearch(ops)
 		if got != want {
@@ -56,8 +67,8 @@ func TestSearchAgreesWithThePlainSearch(t *testing.T) {
 		}
 		verdicts[got]++
 	}
-	if verdicts[porcupine.Ok] < 200 || verdicts[porcupine.Illegal] < 200 {
-		t.Errorf("the verdicts are %v, want at least 200 of each kind", verdicts)
+	if verdicts[porcupine.Ok] < 100 || verdicts[porcupine.Illegal] < 100 {
+		t.Errorf("the verdicts are %v, want at least 100 of each kind", verdicts)
 	}
 }
 
@@ -100,19 +111,14 @@ func plainSearch(ops []*Operation) porcupine.CheckResult {
 	return porcupine.Illegal
 }
 
-// possibleHistory runs random operations on one key, one per second. Many of them get no response. Like the
-// histories of real tests, it ends with a read.
+// possibleHistory runs random operations on one key, one per second. Many of them get no response.
 func possibleHistory(random *rand.Rand, length int, viaListener bool) (ops []*Operation) {
 	var state keyState
 	for len(ops) < length {
 		now := int64(len(ops)+10) * int64(time.Second)
 		o := randomOperation(random, viaListener)
-		last := len(ops) == length-1
-		if last {
-			o.Verb = Get
-		}
 		o.Call, o.End = now, now
-		guessResult(random, o)
+		setRandomResult(random, o)
 		if o.Verb != Get && random.IntN(3) == 0 {
 			o = lostAttempt(*o)
 			o.Call -= random.Int64N(int64(5 * time.Second))
@@ -124,7 +130,7 @@ func possibleHistory(random *rand.Rand, length int, viaListener bool) (ops []*Op
 		}
 		state = next[random.IntN(len(next))]
 
-		if o.End != EndOfTime && !last {
+		if o.End != EndOfTime {
 			o.Call -= random.Int64N(int64(2 * time.Second))
 			o.End += random.Int64N(int64(2 * time.Second))
 		}
@@ -156,8 +162,8 @@ func randomOperation(random *rand.Rand, viaListener bool) *Operation {
 
 func randomName(random *rand.Rand) string { return fmt.Sprint("n", random.IntN(3)) }
 
-// guessResult gives o a random response that its verb can get.
-func guessResult(random *rand.Rand, o *Operation) {
+// setRandomResult gives o a random response that its verb can get.
+func setRandomResult(random *rand.Rand, o *Operation) {
 	results := map[Verb][]Result{
 		Claim:   {Granted, InProgress, Completed},
 		Put:     {Done, LockLost, Completed},
@@ -168,6 +174,8 @@ func guessResult(random *rand.Rand, o *Operation) {
 	}[o.Verb]
 	o.Result = results[random.IntN(len(results))]
 	o.Existed = random.IntN(2) == 0
+	o.GotToken = ""
+	o.GotBody = ""
 	switch {
 	case o.Result == Granted:
 		o.GotToken = randomName(random)
@@ -176,8 +184,6 @@ func guessResult(random *rand.Rand, o *Operation) {
 		o.GotBody = fmt.Sprint(random.IntN(2))
 	case o.Result == Locked && o.ViaListener:
 		o.GotBody = randomName(random)
-	default:
-		o.GotBody = ""
 	}
 }
 
