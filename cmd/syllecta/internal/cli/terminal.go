@@ -85,10 +85,12 @@ func (t *Terminal) Note(text string) {
 	}
 }
 
-// Announce says what a command has done, and what the user should do next. Call it before printing the result. It writes to
-// standard error, so that scripts still find a table's header on the first line of standard output.
+// Announce says what a command has done, and what the user should do next. Call it before printing the result. It prints
+// nothing if Out is redirected, so a script gets only the result, even if it captures both streams.
 func (t *Terminal) Announce(format string, args ...any) {
-	fmt.Fprintln(t.Err, Printable(fmt.Sprintf(format, args...)))
+	if IsTerminal(t.Out) {
+		fmt.Fprintln(t.Err, Printable(fmt.Sprintf(format, args...)))
+	}
 }
 
 // NewLogger returns the process's logger. level and format take the values of the settings log-level and log-format.

@@ -61,7 +61,7 @@ func showLink(f *cli.TenantFlags, ctx context.Context, c *client.Client, link ty
 		}
 	}
 	return f.Print(made, err, func() error {
-		if !open && cli.IsTerminal(f.Term.Out) { // a script gets only the link, even if it captures both streams
+		if !open {
 			f.Term.Announce("Open this link to sign in. It works once, and expires after five minutes.")
 		}
 		return f.Term.PrintText(made.URL + "\n")

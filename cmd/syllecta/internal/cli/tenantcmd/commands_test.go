@@ -18,17 +18,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-const (
-	shopIsCreated = "Created tenant shop. Next, create an API key for it: syllecta key create --tenant shop"
-	keyIsCreated  = "Created an API key. Save it now, and pass it to your service in SYLLECTA_API_KEY."
-)
-
 func TestVerbs(t *testing.T) {
 	t.Parallel()
-	announcements := map[string]string{ // on standard error, by request; there are none with --json
-		`POST /v1/admin/tenants {"slug":"shop","name":"The Shop","monthlyClaims":1000}`: shopIsCreated + "\n",
-		`POST /v1/admin/tenants/shop/keys {"name":"checkout"}`:                          keyIsCreated + "\n",
-	}
 	for _, c := range []struct {
 		args    []string
 		request string
@@ -84,7 +75,7 @@ ID        NAME  ENDS IN  SCOPES  CREATED  EXPIRES  LAST USED  REVOKED
 			t.Parallel()
 			api := clitest.NewAdminAPI(t, clitest.CannedAnswers)
 			out, errText, code := program.Run(t, api.Env(), c.args...)
-			if want := strings.TrimPrefix(c.want, "\n"); out != want || errText != announcements[c.request] || code != cli.ExitOK {
+			if want := strings.TrimPrefix(c.want, "\n"); out != want || errText != "" || code != cli.ExitOK {
 				t.Errorf("exit code %d, stderr %q, stdout\n%s\nwant\n%s", code, errText, out, want)
 			}
 			if len(api.Requests) != 1 || api.Requests[0] != c.request {

@@ -39,7 +39,7 @@ func TestTenantVerbs(t *testing.T) {
 	const month = "\n2026-11: "
 	for _, c := range []clitest.Case{
 		{"tenant create shop --plan starter", []string{`POST /v1/admin/tenants {"slug":"shop","plan":"starter"}`},
-			tenantHeader + shopRow, shopIsCreated, cli.ExitOK},
+			tenantHeader + shopRow, "", cli.ExitOK},
 		{"tenant show shop", []string{"GET /v1/admin/tenants/shop"}, tenantHeader + shopRow + month +
 			"790 of 1000 claims (79%), resets at 2026-12-01T00:00:00.000Z\n", "", cli.ExitOK},
 		{"tenant show busy", []string{"GET /v1/admin/tenants/busy"}, tenantHeader + shopRow + month +
