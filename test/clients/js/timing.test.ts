@@ -14,12 +14,15 @@ const late = (ms: number) => new Promise<Response>((resolve) => setTimeout(() =>
 const silence = new Promise<Response>(() => {})
 
 const batch = "POST /v1/batch"
+const realNow = performance.now
 
 type Sent = { at: number; host: string; route: string; withKey: boolean; lockMs?: number; waitMs?: number; body?: string; signal: AbortSignal }
 
 function scripted(t: TestContext, respond: (request: Sent) => Response | Promise<Response>) {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] })
-  t.mock.method(performance, "now", () => Date.now())
+  // t.mock.method would record a stack trace for each call, which takes so long that quick jobs count as blocking.
+  performance.now = () => Date.now()
+  t.after(() => void (performance.now = realNow))
   const sent: Sent[] = []
   const client = new Syllecta({
     servers: "https://a, https://b/",
@@ -364,7 +367,7 @@ const starts: Record<string, (client: Syllecta, work: () => Response) => Promise
 for (const [name, start] of Object.entries(starts)) {
   test(`${name} claims again if the machine has slept through its lease`, async (t) => {
     const { client, sent, turn } = scripted(t, ({ route }) => (sent.length === 1 && t.mock.timers.setTime(5000), route.endsWith("renew") ? problem(409, "lock_lost") : granted()))
-    performance.now.mock.mockImplementation(() => 0)
+    performance.now = () => 0
     let before: string[]
     await turn(start(client, () => ((before = routesOf(sent)), new Response())))
     assert.deepEqual(before, ["POST", "POST/renew", "POST"])
@@ -484,7 +487,7 @@ test("a repeated claim whose lock is lost before the work is withdrawn", async (
     return route.endsWith("renew") ? problem(409, "lock_lost") : route.startsWith("GET") ? Response.json({ cached: false, ...absent }) : granted()
   })
   let skipped = 0
-  performance.now.mock.mockImplementation(() => Date.now() - (skipped ||= Date.now() >= 5000 ? 5000 : 0))
+  performance.now = () => Date.now() - (skipped ||= Date.now() >= 5000 ? 5000 : 0)
   await turn(client.once("s", "k", () => 1, { atMostOnce: true }))
   await turn(late(200))
   assert.deepEqual(routesOf(sent).sort(), ["GET", "POST", "POST", "POST", "POST/renew", "PUT"])
