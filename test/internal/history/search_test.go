@@ -46,6 +46,19 @@ func TestManyUnansweredOperations(t *testing.T) {
 	}
 }
 
+// TestEarlierPossibilityIsKept checks a case that random histories rarely reach: two possibilities differ only in their time.
+func TestEarlierPossibilityIsKept(t *testing.T) {
+	t.Parallel()
+	early := possibility{state: keyState{since: 1}}
+	late := possibility{state: keyState{since: 2}}
+	all := make(possibilities)
+	all.add(late)
+	all.add(early)
+	if got := all.list(); len(got) != 1 || got[0].state != early.state {
+		t.Errorf("the possibilities are %+v, want only %+v", got, early)
+	}
+}
+
 // TestSearchAgreesWithThePlainSearch compares the verdicts on small random histories. Each history is possible at first, and
 // then gets a random result for one of its operations.
 func TestSearchAgreesWithThePlainSearch(t *testing.T) {
