@@ -326,9 +326,9 @@ func changeSource(f *cli.TenantFlags, change types.SourceChange) cli.RunE {
 func newSourceDelete(f *cli.TenantFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "delete SOURCE",
-		Short: "Delete a source that has no queued events",
-		Long: `Delete a source. The source must have no queued events. You can still view its past events
-afterward.
+		Short: "Delete a source that has no events left to deliver",
+		Long: `Delete a source. The source must have no queued events, held events or dead letters. You can still
+view its past events afterward.
 
 The cluster rejects webhooks for a deleted source, so turn them off at the provider first. To pause
 deliveries instead, use "syllecta source disable".`,
