@@ -168,9 +168,9 @@ func (r *Reader) finish(header blockHeader, payload []byte, start int64) error {
 	case header.section != Section{}:
 		return corrupt(start, "the end marker names a section")
 	case blocks != header.sequence:
-		return corrupt(start, "%d blocks, the end marker says %d", header.sequence, blocks)
+		return corrupt(start, "found %d blocks, but the end marker specifies %d", header.sequence, blocks)
 	case records != r.records:
-		return corrupt(start, "%d records, the end marker says %d", r.records, records)
+		return corrupt(start, "found %d records, but the end marker specifies %d", r.records, records)
 	}
 	switch _, err := io.ReadFull(r.src, r.header[:1]); err {
 	case io.EOF:

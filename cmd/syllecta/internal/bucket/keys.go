@@ -23,7 +23,7 @@ const (
 	keysTimeout  = 10 * time.Second
 )
 
-var errNoRole = errors.New("credentials are fetched over the network only with --s3-instance-role")
+var errNoRole = errors.New("fetching credentials over the network is disabled; to use an IAM role, pass --s3-instance-role")
 
 // syntaxError matches the errors of the library's profile parser. Those errors quote the line, which may contain a secret.
 var syntaxError = regexp.MustCompile(`^(key-value delimiter not found|empty key name|missing closing key quote|unclosed section)`)

@@ -20,11 +20,11 @@ func outgoingProxy(s *settings.Node) (*delivery.Proxy, error) {
 	if file := s.CallbackProxyPasswordFile; file != "" {
 		password, err := cluster.ReadSecretFile(file)
 		if err != nil {
-			return nil, fmt.Errorf("the proxy's password: %w", err)
+			return nil, fmt.Errorf("--callback-proxy-password-file: %w", err)
 		}
 		password = bytes.TrimSpace(password)
 		if len(password) == 0 || bytes.ContainsRune(password, '\n') {
-			return nil, fmt.Errorf("the proxy's password: %s must contain the password on a single line", file)
+			return nil, fmt.Errorf("--callback-proxy-password-file: %s must contain the password on a single line", file)
 		}
 		u.User = url.UserPassword(u.User.Username(), string(password))
 	}

@@ -44,7 +44,7 @@ func deriveSigningSecret(credential, sourceID string) (string, error) {
 
 // signatureAdvice says which secret verifies which header of a temporary destination's deliveries.
 func signatureAdvice(x *types.Source, resigns bool) []string {
-	const own = "the signing secret verifies only the header webhook-signature, with a Standard Webhooks library"
+	const own = "the signing secret verifies only the header webhook-signature; use a Standard Webhooks library to check it"
 	if !x.Raw {
 		return []string{own, "the source is not raw, so a delivery has neither the provider's body nor its signature"}
 	}

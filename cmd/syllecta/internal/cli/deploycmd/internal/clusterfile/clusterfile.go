@@ -101,7 +101,7 @@ func (f *File) readTop() (err error) {
 
 	shared, isTable := top["settings"].(map[string]any)
 	if !isTable && top["settings"] != nil {
-		return errors.New("begin the settings with the line [settings]")
+		return errors.New("settings must be a TOML table; put them under the line [settings]")
 	}
 	f.Shared, err = readValues(shared, "[settings]")
 	return err
