@@ -264,26 +264,21 @@ func resigningSection() string {
 	b.WriteString("\n## Re-signing\n\n" +
 		"A [raw source](webhooks/receiving.md#raw-deliveries) delivers the provider's original body. Syllecta can [re-sign](webhooks/receiving.md#re-signing)\n" +
 		"such a delivery in the provider's format, using your service's secret.\n" +
-		"The table lists the headers that Syllecta writes, whether re-signing works with `syllecta listen`, and the\n" +
-		"[feature level](UPGRADING.md#feature-levels) that the cluster must have reached.\n\n" +
-		"| Provider | Headers | Works with a listener | Feature level |\n|---|---|---|---|\n")
+		"The table lists the headers that Syllecta writes, and whether re-signing works with `syllecta listen`.\n\n" +
+		"| Provider | Headers | Works with a listener |\n|---|---|---|\n")
 	var rejected strings.Builder
 	for _, p := range table {
 		if p.resign.rejected != nil {
 			fmt.Fprintf(&rejected, "- %s %s.\n", p.Title, p.resign.rejected)
 			continue
 		}
-		listener, level := "yes", 9
+		listener := "yes"
 		if p.NeedsURL {
 			listener = "no, because the URL is signed"
 		}
-		if p.resign.level10 {
-			level = 10
-		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %d |\n", p.Title, resignedHeaders(p), listener, level)
+		fmt.Fprintf(&b, "| %s | %s | %s |\n", p.Title, resignedHeaders(p), listener)
 	}
-	return b.String() + "\nFor a generic source with custom `hmac` options, Syllecta writes the headers that those options specify.\n" +
-		"If the signature has no timestamp, this requires feature level 10.\n\n" +
+	return b.String() + "\nFor a generic source with custom `hmac` options, Syllecta writes the headers that those options specify.\n\n" +
 		"Re-signing is not available for the other providers, and Syllecta rejects the option:\n\n" + rejected.String()
 }
 
