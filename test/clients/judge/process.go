@@ -131,7 +131,9 @@ func (p *process) read(events io.Reader, ready chan<- string) {
 			continue
 		}
 		c := p.subject.callNamed(line.Call)
-		at := time.UnixMicro(int64(line.At * 1000)).Sub(epoch)
+		reported := time.UnixMicro(int64(line.At * 1000)).Sub(epoch)
+		// The TypeScript worker rounds its times up, but an event must not appear to follow the checker's reaction to it.
+		at := min(reported, now())
 		e := event{at: at, kind: line.Event, fence: line.Fence, detail: line.Value}
 		c.note(e)
 		switch {
