@@ -17,7 +17,9 @@ import (
 // falsify changes a node's digest and keeps its index, as if it had applied another entry than its peers.
 func (c *simCluster) falsify(s *simNode) {
 	c.t.Helper()
-	s.process.Load().State.capture(func(m *fsm.Machine) {
+	n := s.process.Load()
+	defer n.applier.changing.Take()() // the applier reads the machine while it holds only this mutex
+	n.State.capture(func(m *fsm.Machine) {
 		frame := fsm.Encode(fsm.Release{ID: simRecordID("never seen")})
 		if _, _, err := m.Apply(m.Index(), m.Term(), fsm.EncodeEntry(m.ClockMs(), fsm.BatchID{}, frame)); err != nil {
 			c.t.Error(err)
