@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestWordsAboutEvents(t *testing.T) {
@@ -70,6 +71,7 @@ func TestAskReplay(t *testing.T) {
 }
 
 func TestDeepPayloadIsIndentedOnlyUpToTheCut(t *testing.T) {
+	testcluster.NotUnderRace(t, "it counts allocations, and the detector makes sync.Pool drop buffers")
 	payload := json.RawMessage(strings.Repeat("[", 62) + strings.Repeat("1,", 500_000) + "1" + strings.Repeat("]", 62))
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
