@@ -306,9 +306,9 @@ func secureHTTP(s *settings.Node, onHangUp *reloads) error {
 		loadRoots := func() (*x509.CertPool, error) { return forwardRoots(s.Cluster.NodeCAFile) }
 		roots, err := cluster.NewReloaded(loadRoots, s.Cluster.NodeCAFile)
 		if err != nil {
-			return fmt.Errorf("reading the node CA: %w", err)
+			return fmt.Errorf("reading the CA for node certificates: %w", err)
 		}
-		kept := &onDemand[*x509.CertPool]{files: roots, what: "node CA", log: s.API.Logger}
+		kept := &onDemand[*x509.CertPool]{files: roots, what: "CA for node certificates", log: s.API.Logger}
 		onHangUp.add(kept.reloadNow)
 		s.API.ForwardRoots = kept.current
 	}
