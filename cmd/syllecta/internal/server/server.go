@@ -113,7 +113,7 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build, ha
 		all["operator token"] = []byte(inUse.operator)
 		return all
 	}
-	exit := emergencyExit{log: log, handOver: handOver, exit: os.Exit}
+	exit := emergencyExit{log: log, handOver: handOver, exit: hangUpAndExit}
 	return runNode(ctx, server, listener, locks, &s, budget, tokens, exit)
 }
 
