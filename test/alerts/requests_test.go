@@ -106,6 +106,39 @@ func TestFirewallBetweenTheNodes(t *testing.T) {
 	}
 }
 
+// During an outage, clients try every node. Afterwards they use only the leader, so no success ends a follower's warning.
+func TestWarningEndsAfterAnOutage(t *testing.T) {
+	testcluster.Nightly(t)
+	begin(t)
+	network := faults.NewNetwork(t)
+	c := harness.NewClusterOn(t, network, 3, calm)
+	key := c.NewTenant("acme", 0).Key
+	host, err := network.NewHost()
+	must(t, err)
+	p := (&prometheus{host: host}).watch(t, targetsOf(c))
+
+	for i, n := range c.Nodes {
+		network.Cut(t, n.Host, c.Nodes[(i+1)%len(c.Nodes)].Host)
+	}
+	p.await(`max(syllecta_raft_has_leader) == 0`)
+	for _, n := range c.Nodes {
+		for range 3 {
+			body := harness.Encode(harness.ClaimRequest{Scope: "orders", Key: "1"})
+			wantCode(t, harness.NewClient(n.URL(), key).Call(http.MethodPost, "/v1/record", body), "no_leader")
+		}
+	}
+	const warnings = `sum(syllecta_warnings{code="requests_failing"})`
+	p.await(warnings + " == 3")
+
+	network.Heal(t)
+	c.Leader()
+	recovered := time.Now()
+	p.await(warnings + " == 0")
+	if took := time.Since(recovered); took > time.Minute {
+		t.Errorf("the warning ended %v after the outage, want at most a minute", took)
+	}
+}
+
 func TestLeakedConnections(t *testing.T) {
 	testcluster.Nightly(t)
 	begin(t)

@@ -19,10 +19,11 @@ const (
 )
 
 // Watch keeps the recent counts of all routes. The zero value is ready for use, and it is safe for concurrent use. mu guards
-// routes and their histories. Counting a request does not take it.
+// the other fields. Counting a request does not take it.
 type Watch struct {
 	mu     sync.Mutex
 	routes []*watchedRoute
+	outage outage
 }
 
 type watchedRoute struct {
@@ -62,6 +63,7 @@ func (w *Watch) Route(name string) *Route {
 func (w *Watch) Sample(now time.Time) (failing cluster.FailingRequests, served []fsm.TenantID) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.forgetOutage(now)
 	var found []failingRoute
 	for _, r := range w.routes {
 		r.advance(now)
@@ -124,7 +126,7 @@ func (h *history) forgetOld(now time.Time) {
 func (r *watchedRoute) affected() (affected []*history) {
 	var failed int64
 	for _, h := range r.histories {
-		if h.failed() > h.served {
+		if h.failed() > h.served && !h.recovered() {
 			affected = append(affected, h)
 			failed += h.failed()
 		}

@@ -15,10 +15,14 @@ import (
 
 // AddFacts adds the recent failures of requests to f, the status that this node reports to the other nodes.
 func (s *Server) AddFacts(f *cluster.APIFacts) {
-	f.Requests.Failing, f.Requests.ServedTenants = s.failures.Sample(s.cfg.Now())
+	now := s.cfg.Now()
 	if n := s.Node(); n != nil {
 		f.Requests.ExpiredKeys = s.expiredKeys.pruneAndReport(s.DateMs(n))
+		if n.LeaderlessFor() > 0 {
+			s.failures.NoteNoLeader(now)
+		}
 	}
+	f.Requests.Failing, f.Requests.ServedTenants = s.failures.Sample(now)
 }
 
 // countResult counts a finished HTTP request.
