@@ -18,6 +18,10 @@ var (
 	ErrNotLeader = propose.ErrNotLeader
 	// ErrBusy means that the proposal queue is full, or that the tenant has used its share of the queue.
 	ErrBusy = propose.ErrBusy
+	// ErrOverloaded means that a claim was rejected, because the results of started work must be saved first. It wraps ErrBusy.
+	ErrOverloaded = propose.ErrOverloaded
+	// ErrQueuedTooLong means that the time ran out in the leader's queue. It wraps ErrUnavailable.
+	ErrQueuedTooLong = propose.ErrQueuedTooLong
 	// ErrStorageFull means that the free disk space is below its configured minimum, the floor. The cluster then rejects
 	// claims and new events, and refuses to save a result for a key that is not locked. The holder of a lock can still save
 	// its result, as long as the result fits on the disk.

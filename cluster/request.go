@@ -31,6 +31,9 @@ type requests struct {
 
 // Propose commits at most MaxCallsPerProposal calls in one log entry. It returns their results in order when the entry
 // is applied and every call has stopped waiting for a lock. For its errors, see the errors of this package.
+//
+// Under overload, Propose leaves out claims that would get a new lock. Their results have the Outcome 0. If no call remains, it
+// returns ErrOverloaded.
 func (q *requests) Propose(ctx context.Context, calls ...Call) ([]fsm.Result, Receipt, error) {
 	if len(calls) > MaxCallsPerProposal {
 		return nil, Receipt{}, fmt.Errorf("a proposal has %d calls, but the limit is %d", len(calls), MaxCallsPerProposal)
@@ -54,8 +57,12 @@ func (q *requests) Propose(ctx context.Context, calls ...Call) ([]fsm.Result, Re
 			}
 		}
 	}
-	return q.proposer.Propose(ctx, calls)
+	return q.proposer.ProposePaced(ctx, calls, q.isNewLock)
 }
+
+// isNewLock reports whether the claim would get a lock now. It ignores the call's Wait, because a claim that waits does not
+// increase the number of locks: it either gets the saved result, or takes the place of the lock's holder.
+func (q *requests) isNewLock(claim fsm.Claim) bool { return q.state.MayGrant(Call{Command: claim}) > 0 }
 
 // refuseNew decides whether the calls may go to the log while disk space or memory is short. It returns an error if a call
 // would create a lock or an event, or would save a result without holding a lock. The holder of a lock may still save its
@@ -98,11 +105,9 @@ func (q *requests) refuseErasure() error {
 	return nil
 }
 
-// refuseClaim returns the shortage's error if the claim would get a lock now. It ignores the call's Wait, because a claim
-// that waits does not increase the number of locks: it either gets the saved result, or takes the place of the lock's
-// holder.
+// refuseClaim returns the shortage's error if the claim would get a lock now.
 func (q *requests) refuseClaim(claim fsm.Claim, short shortage) error {
-	if q.state.MayGrant(Call{Command: claim}) > 0 {
+	if q.isNewLock(claim) {
 		return short.err()
 	}
 	return nil

@@ -82,6 +82,7 @@ func (s *State) idleBytes(calls []Call) (bytes int) {
 // given term.
 func (q *requests) proposeWithoutIdle(ctx context.Context, term uint64, calls []Call) ([]fsm.Result, Receipt, error) {
 	results := make([]fsm.Result, len(calls))
+	var readAt Receipt
 	var rest []Call
 	var restIndexes []int // the index in calls of each call in rest
 	// deletes is true once the loop has passed a Delete. That command may remove a completed record, so the claims after it
@@ -92,16 +93,18 @@ func (q *requests) proposeWithoutIdle(ctx context.Context, term uint64, calls []
 		case fsm.Delete:
 			deletes = true
 		case fsm.Claim:
-			replayed, _, idle := q.state.replay(calls[i : i+1])
+			replayed, at, idle := q.state.replay(calls[i : i+1])
 			if idle && !deletes && replayed[0].Outcome == fsm.Cached {
+				readAt = at
 				results[i] = replayed[0]
 				continue
 			}
 		case fsm.Complete:
 			// A Complete without a token always goes to the log. Saving a result without a lock counts as a claim in the
 			// tenant's usage, and the state machine checks and counts that usage when it applies the entry.
-			replayed, _, idle := q.state.replay(calls[i : i+1])
+			replayed, at, idle := q.state.replay(calls[i : i+1])
 			if idle && !cmd.Token.IsZero() {
+				readAt = at
 				results[i] = replayed[0]
 				continue
 			}
@@ -114,6 +117,10 @@ func (q *requests) proposeWithoutIdle(ctx context.Context, term uint64, calls []
 	}
 
 	proposed, at, err := q.Propose(ctx, rest...)
+	if errors.Is(err, ErrOverloaded) && len(rest) < len(calls) {
+		q.countReplays(calls, results)
+		return results, readAt, nil
+	}
 	if err != nil {
 		return nil, Receipt{}, err
 	}

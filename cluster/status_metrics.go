@@ -60,7 +60,7 @@ func newMetrics(registry prometheus.Registerer) *metrics {
 		}),
 		rejected: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "syllecta_proposer_rejected_total",
-			Help: "Writes rejected because the proposal queue was full.",
+			Help: "Writes rejected because the proposal queue was full, and requests whose new claims were rejected under overload.",
 		}),
 		unknown: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "syllecta_proposer_outcome_unknown_total",

@@ -27,6 +27,8 @@ type FailingRequests struct {
 	// Isolated says that a single client may have caused all failures. Tenant is that client, or 0 for unverified webhooks.
 	Isolated bool
 	Tenant   fsm.TenantID
+	// Overloaded says that the failures are claims beyond the cluster's capacity, and that other claims are served.
+	Overloaded bool
 }
 
 // ExpiredKeyUse says when a node last rejected a request because its API key had expired.

@@ -35,6 +35,8 @@ const (
 	Tenant
 	// Anybody means that the sender may have provoked it, and has not proved who it is.
 	Anybody
+	// Overload means that the leader has rejected a new claim in order to finish started work.
+	Overload
 
 	origins = iota
 )
@@ -119,6 +121,9 @@ func (n *counts) failed() (sum int64) {
 	}
 	return sum
 }
+
+// faults returns the failures that overload does not explain.
+func (n *counts) faults() int64 { return n.failed() - n.byOrigin[Overload] }
 
 // origin returns the most frequent origin of the failures.
 func (n *counts) origin() Origin {

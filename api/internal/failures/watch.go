@@ -159,16 +159,34 @@ type failingRoute struct {
 	affected []*history
 }
 
+// isSlowedDown reports whether the route only rejects the claims that exceed the cluster's capacity, and serves others.
+func (r failingRoute) isSlowedDown() bool {
+	var sum counts
+	for _, h := range r.affected {
+		if h.faults() > h.served && h.faults() >= minFailures {
+			return false
+		}
+		sum.add(h.counts)
+	}
+	return sum.served > sum.faults()
+}
+
 // summarize describes the route with the most failures, and decides whether a single client may be behind all of them.
 func summarize(routes []failingRoute, now time.Time) (worst cluster.FailingRequests) {
 	if len(routes) == 0 {
 		return worst
+	}
+	// Rejected claims are numerous, and must not hide a real failure.
+	broken := slices.DeleteFunc(slices.Clone(routes), failingRoute.isSlowedDown)
+	if len(broken) > 0 {
+		routes = broken
 	}
 	for _, r := range routes {
 		if described := r.describe(now); described.Failed > worst.Failed {
 			worst = described
 		}
 	}
+	worst.Overloaded = len(broken) == 0
 	worst.OtherRoutes = len(routes) - 1
 	worst.Tenant, worst.Isolated = soleSuspect(routes)
 	return worst

@@ -41,6 +41,8 @@ type Caller struct {
 	overflow bool
 	// nodeFull says that the overflow is due to the limit on all connections, and not only to the limit for one address.
 	nodeFull bool
+	// overloaded says that the leader has rejected claims of this request in order to finish started work.
+	overloaded bool
 	// ticketRefused says that the leader has not accepted the ticket of this node's latest forwarded request.
 	ticketRefused bool
 	// forwardErr is why the latest attempt to forward the request got no response. It is nil after a response.

@@ -153,6 +153,7 @@ func (x *exchange) fail(err error) {
 		x.refuse(p)
 	default:
 		x.err = err
+		x.overloaded = errors.Is(err, cluster.ErrOverloaded)
 		p = problem.OfError(err)
 		if p.Kind == problem.OutcomeUnknown {
 			p = problem.UnknownOutcome(x.unknownOutcomeAdvice())

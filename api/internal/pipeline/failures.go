@@ -47,12 +47,17 @@ func (c *Caller) CountResult(m *Meter, outcome string) {
 	case c.principal.role != RoleTenant, outcome == outcomeCallerGone, c.isRetriedByFollower(outcome):
 	case !failures.IsFailure(outcome):
 		m.results.Served(c.principal.tenant.ID)
+	case c.overloaded && outcome == problem.Busy.Code:
+		m.results.Failed(c.principal.tenant.ID, outcome, failures.Overload)
 	case c.cannotBeProvoked(outcome):
 		m.results.Failed(c.principal.tenant.ID, outcome, failures.Cluster)
 	default:
 		m.results.Failed(c.principal.tenant.ID, outcome, failures.Tenant)
 	}
 }
+
+// SetOverloaded says whether the leader has rejected claims of this request in order to finish started work.
+func (c *Caller) SetOverloaded(overloaded bool) { c.overloaded = overloaded }
 
 // isRetriedByFollower reports whether a forwarded request has merely missed the leader. The follower then tries again, and
 // counts the final result.

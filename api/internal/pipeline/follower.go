@@ -69,10 +69,11 @@ func FromLeader[T any](ctx context.Context, c *Caller, op func() (T, error)) (re
 // have changed something, the client must not be told that nothing was changed. So afterFailure then adds
 // cluster.ErrOutcomeUnknown to the error that ends the request, unless that error is a problem response.
 func (c *Caller) afterFailure(ctx context.Context, err error) (attemptResult, error) {
+	unavailable := errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, cluster.ErrQueuedTooLong)
 	switch {
 	case errors.Is(err, cluster.ErrNotLeader):
 		return c.sendToLeader(ctx)
-	case errors.Is(err, cluster.ErrUnavailable) && c.resend.ifUnapplied():
+	case unavailable && c.resend.ifUnapplied():
 		c.err = err
 		return notApplied, nil
 	case errors.Is(err, cluster.ErrOutcomeUnknown) && c.resend.ifUnknown() && ctx.Err() == nil:

@@ -262,6 +262,7 @@ func (c *Caller) readResponse(resp *leaderResponse, redirectable bool) (attemptR
 	case status == http.StatusServiceUnavailable, status == http.StatusTooManyRequests && c.ambiguous:
 		refusal, _ := io.ReadAll(io.LimitReader(resp.Body, maxRefusalBytes))
 		resp.code = codec.ProblemCode(refusal)
+		c.overloaded = bytes.Contains(refusal, []byte(problem.OverloadDetail))
 		c.ticketRefused = resp.code == problem.RedirectExpired.Code
 		if result := c.refusalResult(resp.code); result != responded {
 			return result, nil

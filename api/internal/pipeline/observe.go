@@ -59,7 +59,8 @@ var expected = []string{outcomeCallerGone, outcomeNotReady, problem.RedirectExpi
 // the query of a redirected request may hold a ticket, which is a signed value that works as a credential.
 func (c *Caller) logFailure(method, route string, status int, code string, about ...slog.Attr) {
 	level := slog.LevelDebug
-	if status >= http.StatusInternalServerError && !slices.Contains(expected, code) && !c.overflow {
+	shed := c.overflow || c.overloaded // there may be thousands each second
+	if status >= http.StatusInternalServerError && !slices.Contains(expected, code) && !shed {
 		level = slog.LevelWarn
 	}
 	ctx := context.Background()

@@ -192,7 +192,9 @@ func OfError(err error) *Problem {
 		return InvalidField.New("cursor is invalid or has expired; start again without a cursor")
 	case errors.Is(err, cluster.ErrOutcomeUnknown):
 		return UnknownOutcome(CheckFirst)
-	case errors.Is(err, cluster.ErrBusy):
+	case errors.Is(err, cluster.ErrOverloaded):
+		return Busy.New(OverloadDetail)
+	case errors.Is(err, cluster.ErrBusy), errors.Is(err, cluster.ErrQueuedTooLong):
 		return Busy.New("too many requests are queued; nothing was changed")
 	case errors.Is(err, cluster.ErrMemoryFull), errors.Is(err, cluster.ErrDiskSpent):
 		return StorageFull.New("%v", err)
@@ -207,6 +209,9 @@ func OfError(err error) *Problem {
 		return Internal.New("the request failed inside the node; its log tells more")
 	}
 }
+
+// OverloadDetail is the detail of a claim that was rejected under overload. A follower recognizes the leader's response by it.
+const OverloadDetail = "the cluster is overloaded, and finishes started work first; nothing was changed"
 
 // OfRefusal is the problem for an operator's request that the cluster refused.
 func OfRefusal(r *cluster.Refusal) *Problem {

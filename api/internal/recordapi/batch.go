@@ -215,6 +215,7 @@ func (c *caller) runAll(ctx context.Context, calls []cluster.Call, each func(i i
 		r := &batch.results[i]
 		switch {
 		case batch.leftOut(r):
+			c.SetOverloaded(errors.Is(batch.full, cluster.ErrOverloaded))
 			p = c.InDoubt(problem.OfError(batch.full))
 		case refused[i] != nil:
 			p = refused[i]

@@ -94,6 +94,7 @@ func (l *LockSession) serve(ops []LockOp, results []LockResult) {
 		if r.Problem != nil {
 			r.Problem = c.accountForAmbiguity(op.Action, r.Problem)
 			outcome = r.Problem.Code
+			c.SetOverloaded(r.Problem.Detail == problem.OverloadDetail)
 			l.countFailure(problem.KindOf(outcome))
 		} else if r.Done {
 			outcome = "done"

@@ -12,12 +12,12 @@ import (
 type batchOutcome struct {
 	results []fsm.Result
 	receipt cluster.Receipt
-	// full is the reason why some calls were left out, or nil. The fsm.Result of a call that was left out has the Outcome 0.
+	// full is the reason why calls were left out, if any were. The fsm.Result of a call that was left out has the Outcome 0.
 	full error
 }
 
-// leftOut reports whether the call with that result was left out for lack of space.
-func (b *batchOutcome) leftOut(r *fsm.Result) bool { return b.full != nil && r.Outcome == 0 }
+// leftOut reports whether the call with that result was left out for lack of space, or because of overload.
+func (*batchOutcome) leftOut(r *fsm.Result) bool { return r.Outcome == 0 }
 
 // claimWhatFits is like Node.Claim, but does not fail the whole batch if the node lacks space for some of its calls. It
 // leaves those calls out, so that the replays, renewals and releases in the batch still succeed.
@@ -27,8 +27,13 @@ func (b *batchOutcome) leftOut(r *fsm.Result) bool { return b.full != nil && r.O
 // it also leaves out the calls that would save a new result.
 func (c *caller) claimWhatFits(ctx context.Context, calls []cluster.Call) (batchOutcome, error) {
 	results, receipt, full := c.Node().Claim(ctx, calls...)
-	if !errors.Is(full, cluster.ErrStorageFull) {
-		return batchOutcome{results: results, receipt: receipt}, full
+	switch {
+	case full == nil: // only overload makes the node leave out calls by itself
+		return batchOutcome{results: results, receipt: receipt, full: cluster.ErrOverloaded}, nil
+	case errors.Is(full, cluster.ErrOverloaded):
+		return batchOutcome{results: make([]fsm.Result, len(calls)), full: full}, nil
+	case !errors.Is(full, cluster.ErrStorageFull):
+		return batchOutcome{}, full
 	}
 	out := batchOutcome{results: make([]fsm.Result, len(calls)), full: full}
 	for _, withSaves := range [...]bool{true, false} {

@@ -13,7 +13,8 @@ import (
 )
 
 // requestsFailing warns of a node that fails too many requests; package failures has the threshold. The warning is an
-// error, which pages, unless a single client may have caused the failures and the leader serves another tenant.
+// error, which pages, unless the cluster is merely overloaded, or a single client may have caused the failures and the
+// leader serves another tenant.
 func (v *clusterView) requestsFailing(n *cluster.NodeStatus) (text string, fails bool) {
 	f := n.Requests.Failing
 	if f.Failed == 0 {
@@ -23,6 +24,9 @@ func (v *clusterView) requestsFailing(n *cluster.NodeStatus) (text string, fails
 		f.Failed, f.Total, f.Route, listed(f.Codes), types.Roughly(failures.Window), types.Roughly(f.SinceLast))
 	if f.OtherRoutes > 0 {
 		text += ". Requests to " + words.Count(int64(f.OtherRoutes), "other route", "other routes") + " failed too"
+	}
+	if f.Overloaded {
+		return text + ". The cluster is overloaded: it finishes started work, and rejects the claims beyond its capacity", false
 	}
 	if !f.Isolated || !v.leaderServesOtherThan(f.Tenant) {
 		return text, true

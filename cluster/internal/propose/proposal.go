@@ -27,6 +27,8 @@ type Receipt struct{ Index, Term uint64 }
 // its result, or when err is set. If a proposal has no calls, the channel is closed when its entry is applied.
 type proposal struct {
 	calls     []*pendingCall
+	lane      lane
+	arrived   time.Time
 	bytes     int   // the size of the encoded calls
 	work      int   // see Config.ExtraWork
 	turn      int64 // its virtual finish time, by which proposalQueue sorts
@@ -65,7 +67,7 @@ type pendingCall struct {
 // newProposal encodes the calls. It rejects a command that cannot be decoded again, because such a command in the log
 // would stop every node.
 func newProposal(calls []Call, now time.Time) (*proposal, error) {
-	p := &proposal{open: len(calls), done: make(chan struct{})}
+	p := &proposal{arrived: now, open: len(calls), done: make(chan struct{})}
 	var pending []pendingCall
 	if len(calls) == 1 {
 		p.calls = p.one[:]
@@ -105,18 +107,11 @@ func newProposal(calls []Call, now time.Time) (*proposal, error) {
 		p.bytes += len(call.frame)
 		p.level = max(p.level, fsm.RequiredLevel(c.Command))
 	}
+	p.lane = laneOf(p.calls)
 	return p, nil
 }
 
 func (p *proposal) load() load { return load{len(p.calls), p.bytes} }
-
-// tenant returns the tenant that sent the calls; 0 for the cluster itself and its operators.
-func (p *proposal) tenant() fsm.TenantID {
-	if len(p.calls) == 0 {
-		return 0
-	}
-	return p.calls[0].id.Tenant
-}
 
 // RecordOf returns the record that a command concerns. For an incoming event, only the tenant is set. For other
 // commands, the result is zero.
@@ -278,12 +273,12 @@ func (b *batch) frames() [][]byte {
 const callCost = maxBatchBytes / maxBatchCalls
 
 // proposalQueue holds the proposals that wait to be put into a log entry. It serves the tenants fairly (self-clocked fair
-// queueing), so that one tenant's claim does not wait behind megabytes of another tenant's proposals. Each tenant's proposals
+// queueing), so that one tenant's claim does not wait behind megabytes of another tenant's proposals. The proposals of one lane
 // keep their order.
 //
 // The queue is sorted by each proposal's virtual finish time, which is in the field `turn`. That time is the proposal's virtual
 // start time plus its cost in bytes. The start time is the later of two finish times: that of the proposal that was last
-// taken from the queue, and that of the tenant's previous proposal.
+// taken from the queue, and that of the lane's previous proposal.
 //
 // Proposer.mu guards the queue. The field `shares` always counts exactly the queued proposals.
 type proposalQueue struct {
@@ -297,15 +292,14 @@ func newProposalQueue() proposalQueue {
 }
 
 // fits reports whether the proposal fits into its tenant's quota of the queue.
-func (q *proposalQueue) fits(pr *proposal) bool { return q.shares.allows(pr.tenant(), pr.load()) }
+func (q *proposalQueue) fits(pr *proposal) bool { return q.shares.allows(pr.lane, pr.load()) }
 
 // add queues a proposal.
 func (q *proposalQueue) add(pr *proposal) {
-	tenant := pr.tenant()
 	l := pr.load()
 	cost := int64(l.bytes + (l.calls+pr.work)*callCost)
-	pr.turn = max(q.turn, q.shares.byTenant[tenant].turn) + cost
-	q.shares.add(tenant, l, pr.turn)
+	pr.turn = max(q.turn, q.shares.byLane[pr.lane].turn) + cost
+	q.shares.add(pr.lane, l, pr.turn)
 	at := len(q.proposals)
 	if at > 0 && q.proposals[at-1].turn > pr.turn {
 		at = sort.Search(at, func(i int) bool { return q.proposals[i].turn > pr.turn })
@@ -315,9 +309,8 @@ func (q *proposalQueue) add(pr *proposal) {
 
 // addFirst queues a proposal before all others.
 func (q *proposalQueue) addFirst(pr *proposal) {
-	tenant := pr.tenant()
 	pr.turn = q.turn
-	q.shares.add(tenant, pr.load(), max(q.turn, q.shares.byTenant[tenant].turn))
+	q.shares.add(pr.lane, pr.load(), max(q.turn, q.shares.byLane[pr.lane].turn))
 	q.proposals = slices.Insert(q.proposals, 0, pr)
 }
 
@@ -328,7 +321,7 @@ func (q *proposalQueue) remove(pr *proposal) bool {
 		return false
 	}
 	q.proposals = slices.Delete(q.proposals, i, i+1)
-	q.shares.remove(pr.tenant(), pr.load())
+	q.shares.remove(pr.lane, pr.load())
 	return true
 }
 
@@ -336,7 +329,7 @@ func (q *proposalQueue) remove(pr *proposal) bool {
 func (q *proposalQueue) take(n int) {
 	for _, pr := range q.proposals[:n] {
 		q.turn = pr.turn
-		q.shares.remove(pr.tenant(), pr.load())
+		q.shares.remove(pr.lane, pr.load())
 	}
 	q.proposals = slices.Delete(q.proposals, 0, n)
 }

@@ -4,6 +4,8 @@
 // the next entry (group commit). The queue serves the tenants in rotation, and divides its capacity among them (proposal.go).
 // Each call gets the fsm.Result that this node's own state machine computed when it applied the entry.
 //
+// If jobs arrive faster than the log can save their results, new claims wait or are rejected (pacer.go).
+//
 // If leadership is lost while an entry is in flight, raft cannot say whether the entry was committed. The node finds out by
 // waiting until its state machine has applied the entry's log index. If the node finds its own entry there, it returns the
 // results as usual. If it finds another entry, none of the calls was applied, and they may be sent to the new leader. If the
@@ -15,6 +17,7 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
@@ -58,6 +61,8 @@ var (
 	ErrBusy           = errors.New("the proposal queue is full")
 	ErrUnavailable    = errors.New("the cluster could not respond in time")
 	ErrOutcomeUnknown = errors.New("the outcome is unknown")
+	ErrOverloaded     = fmt.Errorf("%w: started work must finish first", ErrBusy)
+	ErrQueuedTooLong  = fmt.Errorf("%w: the request was still queued", ErrUnavailable)
 )
 
 // Config holds the dependencies of a Proposer. NowMs, Machine and CheckLevel are called with the proposer's mutex held, so
@@ -81,7 +86,7 @@ type Apply func(entry []byte, timeout time.Duration) raft.ApplyFuture
 // meanwhile. So the slower a commit is, the more calls share it. A Proposer is safe for concurrent use.
 //
 // mu guards the fields below it, and the changing fields of all proposals, calls and batches. It is not held while raft
-// commits an entry. The lock order is mu, then Usage's mutex.
+// commits an entry. The lock order is mu, then the mutex of Usage or of the pacer.
 //
 // A batch is the set of calls in one entry. Each batch is removed from the map `batches` exactly once: either OnApply delivers
 // its results, or failBatch fails it.
@@ -89,6 +94,7 @@ type Proposer struct {
 	cfg Config
 	// Usage collects the tenants' usage counts, which are added to the next entry.
 	Usage       *UsageBuffer
+	pacer       *pacer
 	wake        chan struct{} // holds at most one signal for Run
 	batchPrefix [8]byte       // the random first half of this proposer's batch ids
 
@@ -109,6 +115,7 @@ func New(cfg Config) *Proposer {
 	p := &Proposer{
 		cfg:     cfg,
 		Usage:   newUsageBuffer(),
+		pacer:   newPacer(),
 		wake:    make(chan struct{}, 1),
 		queue:   newProposalQueue(),
 		batches: make(map[fsm.BatchID]*batch),
@@ -176,7 +183,7 @@ func (p *Proposer) await(ctx context.Context, pr *proposal) error {
 	case <-pr.done:
 		return pr.err
 	case <-ctx.Done():
-		return p.abandon(pr)
+		return p.abandon(pr, ctx.Err() == context.DeadlineExceeded)
 	}
 }
 
@@ -222,10 +229,10 @@ func (p *Proposer) stopWaiting(pr *proposal, now time.Time) {
 }
 
 // abandon gives up on a proposal whose context has ended. Unless the proposal is done already, abandon returns:
-//   - ErrUnavailable if the proposal was still queued, so that nothing was proposed;
+//   - ErrUnavailable if the proposal was still queued, so that nothing was proposed, or ErrQueuedTooLong after a timeout;
 //   - nil if all unfinished calls were only waiting for a lock. Each of them then gets its latest InProgress result;
 //   - ErrOutcomeUnknown if a call is in flight.
-func (p *Proposer) abandon(pr *proposal) error {
+func (p *Proposer) abandon(pr *proposal, timedOut bool) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if pr.isDone() {
@@ -233,7 +240,11 @@ func (p *Proposer) abandon(pr *proposal) error {
 	}
 	pr.abandoned = true
 	if p.queue.remove(pr) {
-		pr.fail(ErrUnavailable)
+		if timedOut {
+			pr.fail(ErrQueuedTooLong)
+		} else {
+			pr.fail(ErrUnavailable)
+		}
 		return pr.err
 	}
 	for _, c := range pr.calls {
@@ -278,6 +289,7 @@ func (p *Proposer) Revoke() {
 	defer p.mu.Unlock()
 	p.leading = false
 	p.Usage.Clear()
+	p.pacer.reset()
 	p.dismiss(ErrNotLeader)
 }
 
@@ -368,6 +380,7 @@ func (p *Proposer) nextBatch() *batch {
 		}
 	}
 	p.queue.take(taken)
+	p.pacer.noteQueue(time.Now(), &p.queue)
 	for _, id := range p.waits.takeDue(maxBatchCalls) {
 		p.addHead(b, id)
 	}
@@ -425,9 +438,11 @@ func (p *Proposer) commit(apply Apply, b *batch, stampMs int64) bool {
 	start := time.Now()
 	future := apply(fsm.EncodeEntry(stampMs, b.id, b.frames()...), enqueueTimeout)
 	err := future.Error()
-	p.cfg.CommitSeconds.Observe(time.Since(start).Seconds())
+	took := time.Since(start)
+	p.cfg.CommitSeconds.Observe(took.Seconds())
 	switch {
 	case err == nil: // OnApply has delivered the results
+		p.pacer.noteCommit(start.Add(took), took, b.calls)
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		p.discard(b, ErrNotLeader)
 		return false
@@ -625,7 +640,7 @@ func (p *Proposer) giveBack(id fsm.RecordID, grant *fsm.Result) {
 	if grant.Attempt > 1 {
 		cmd = fsm.Renew{ID: id, Token: grant.Token, LeaseMs: fsm.MinLeaseMs}
 	}
-	pr, err := newProposal([]Call{{Command: cmd}}, time.Time{})
+	pr, err := newProposal([]Call{{Command: cmd}}, time.Now())
 	if err != nil {
 		return
 	}

@@ -146,7 +146,7 @@ func (b *bench) wantEmptyQueue() {
 	calls, bytes := b.p.Queued()
 	check(b.t, "queued calls", calls, 0)
 	check(b.t, "queued bytes", bytes, 0)
-	check(b.t, "tenants with a share of the queue", len(b.p.queue.shares.byTenant), 0)
+	check(b.t, "tenants with a share of the queue", len(b.p.queue.shares.byLane), 0)
 }
 
 func (b *bench) state(id fsm.RecordID) fsm.State { return b.m.View(id).State }

@@ -44,7 +44,7 @@ func (w *waitQueues) any(id fsm.RecordID) bool { return w.byKey[id] != nil }
 
 // hasFreeSlot reports whether one more claim of a tenant may wait.
 func (w *waitQueues) hasFreeSlot(tenant fsm.TenantID) bool {
-	return w.shares.allows(tenant, load{calls: 1})
+	return w.shares.allows(lane{tenant: tenant}, load{calls: 1})
 }
 
 // head returns the claim that has waited longest for a key, or nil.
@@ -68,7 +68,7 @@ func (w *waitQueues) add(c *pendingCall) {
 		w.byKey[c.id] = q
 	}
 	q.calls = append(q.calls, c)
-	w.shares.add(c.id.Tenant, load{calls: 1}, 0)
+	w.shares.add(lane{tenant: c.id.Tenant}, load{calls: 1}, 0)
 }
 
 // remove removes a call from its key's queue.
@@ -80,7 +80,7 @@ func (w *waitQueues) remove(c *pendingCall) {
 	q := w.byKey[c.id]
 	i := slices.Index(q.calls, c)
 	q.calls = slices.Delete(q.calls, i, i+1)
-	w.shares.remove(c.id.Tenant, load{calls: 1})
+	w.shares.remove(lane{tenant: c.id.Tenant}, load{calls: 1})
 	if len(q.calls) == 0 {
 		w.take(c.id)
 	}
@@ -93,7 +93,7 @@ func (w *waitQueues) take(id fsm.RecordID) []*pendingCall {
 		return nil
 	}
 	delete(w.byKey, id)
-	w.shares.remove(id.Tenant, load{calls: len(q.calls)})
+	w.shares.remove(lane{tenant: id.Tenant}, load{calls: len(q.calls)})
 	if q.timer != nil {
 		q.timer.Stop()
 	}

@@ -1,0 +1,257 @@
+package propose
+
+import (
+	"sync"
+	"time"
+
+	"github.com/syllecta/syllecta/fsm"
+)
+
+const (
+	// creditTime is how much of the log's time may be promised to new jobs before claims have to wait.
+	creditTime = 2 * time.Second
+	// minCredit, in entries, keeps a very slow log busy. maxCredit keeps the promised saves within a tenant's share of the queue.
+	minCredit = 2
+	maxCredit = maxQueuedBytes / maxBatchBytes / 4
+	// maxClaimDelay is how long a claim may wait for its turn. A claim that would wait longer is rejected at once.
+	maxClaimDelay = 2 * time.Second
+	// overloadLasts is how long after a rejection a tenant's claims do not wait. Waiting absorbs a burst, but under lasting
+	// overload it would only make every job slower. This time exceeds the pause between the clients' retries.
+	overloadLasts = 4 * time.Second
+	// repayEvery limits how often claims make the pacer visit all accounts.
+	repayEvery = 10 * time.Millisecond
+)
+
+// pacer lets jobs start only as fast as the log can save their results. A claim is cheap, and its save arrives only after
+// the work. So by the time that the queue is long, too many locks have already been granted.
+//
+// Each new lock therefore adds the expected cost of its job to its tenant's debt. Costs and debts are measured in log
+// entries. The log repays one entry in the time that a commit takes, divided evenly among the tenants that have debts. For
+// example, an entry holds 31 results of 8 KB. If a commit takes 200 ms, 155 such jobs may start each second.
+//
+// Two observations correct that estimate. A tenant repays at least as fast as its jobs really finish, so a cluster that keeps
+// up rejects nothing. And it repays more slowly while its calls pile up in the queue: see proposalQueue.pressures.
+//
+// mu guards all fields. Lock it after Proposer.mu.
+type pacer struct {
+	mu        sync.Mutex
+	costs     jobCosts
+	commits   commitTimes
+	pressures map[fsm.TenantID]float64
+	accounts  map[fsm.TenantID]account // omits the tenants without a debt
+	totalDebt float64                  // the sum over accounts
+	repaidAt  time.Time
+	// pending counts the claims that the method admit has let in, and that have no result yet.
+	pending map[attempt]int
+}
+
+type account struct {
+	debt float64
+	// unmatched is how much of the debt has been repaid by time since the last commit. Finished jobs repay only what exceeds it.
+	unmatched  float64
+	rejectedAt time.Time
+}
+
+// attempt identifies a claim and its repetitions.
+type attempt struct {
+	id    fsm.RecordID
+	owner string
+}
+
+// newClaim is a claim that would get a new lock.
+type newClaim struct {
+	at int // the index among the calls
+	attempt
+}
+
+// decision says what becomes of the new claims of one proposal.
+type decision struct {
+	admitted []attempt
+	wait     time.Duration // until the turn of the admitted claims
+	rejected []int         // indexes among the calls, ascending
+}
+
+func newPacer() *pacer {
+	return &pacer{costs: newJobCosts(), accounts: make(map[fsm.TenantID]account), pending: make(map[attempt]int)}
+}
+
+// reset forgets what the pacer has observed, which says little about this node's next term as leader.
+func (p *pacer) reset() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.costs = newJobCosts()
+	p.commits = commitTimes{}
+	p.pressures = nil
+	p.totalDebt = 0
+	clear(p.accounts)
+}
+
+// admitAll learns from the saves and releases among the calls, and admits the claims if their tenant is far from its limit.
+// It treats every claim as new, which spares it a look at the state. If it returns false, it has admitted nothing.
+func (p *pacer) admitAll(now time.Time, calls []Call) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.costs.expire(now)
+	var tenant fsm.TenantID
+	var cost float64
+	for _, c := range calls {
+		switch cmd := c.Command.(type) {
+		case fsm.Claim:
+			tenant = cmd.ID.Tenant
+			cost += p.costs.ofScope(cmd.ID)
+		case fsm.Complete:
+			p.costs.learn(cmd.ID, len(cmd.Headers)+len(cmd.Body))
+		case fsm.Release:
+			p.costs.learn(cmd.ID, 0)
+		}
+	}
+	if tenant == 0 { // there is no claim
+		return true
+	}
+
+	if now.Sub(p.repaidAt) >= repayEvery {
+		p.repayByTime(now)
+	}
+	nearLimit := p.accounts[tenant].debt+cost > p.shareOf(tenant, p.credit())/2
+	if nearLimit || p.pressures[tenant] > 0 {
+		return false
+	}
+	p.charge(tenant, cost)
+	return true
+}
+
+// admit decides about the new claims of one tenant, of which there must be at least one. The caller passes the admitted ones
+// to forget when they have their results.
+func (p *pacer) admit(now time.Time, claims []newClaim) (d decision) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	tenant := claims[0].id.Tenant
+	limit := p.limit(now, tenant)
+	d.wait = p.timeToTurn(tenant)
+	for _, c := range claims {
+		switch {
+		case p.pending[c.attempt] > 0: // a repetition must learn the outcome of the original, and costs nothing
+		case p.accounts[tenant].debt < limit:
+			p.charge(tenant, p.costs.ofScopeOrTenant(c.id))
+		default:
+			d.rejected = append(d.rejected, c.at)
+			continue
+		}
+		p.pending[c.attempt]++
+		d.admitted = append(d.admitted, c.attempt)
+	}
+	if a, ok := p.accounts[tenant]; ok && len(d.rejected) > 0 {
+		a.rejectedAt = now
+		p.accounts[tenant] = a
+	}
+	return d
+}
+
+func (p *pacer) forget(admitted []attempt) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, a := range admitted {
+		p.pending[a]--
+		if p.pending[a] == 0 {
+			delete(p.pending, a)
+		}
+	}
+}
+
+// noteQueue looks at the calls that did not fit into the next entry. The caller holds Proposer.mu.
+func (p *pacer) noteQueue(now time.Time, q *proposalQueue) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.pressures = q.pressures(now, p.commits.usual())
+}
+
+// noteCommit notes an entry that has been committed.
+func (p *pacer) noteCommit(now time.Time, took time.Duration, calls []*pendingCall) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.commits.add(took)
+	p.repayByTime(now)
+	if len(p.accounts) == 0 {
+		return
+	}
+
+	finished := make(map[fsm.TenantID]float64)
+	for _, c := range calls {
+		switch c.command.(type) {
+		case fsm.Complete, fsm.Release:
+			finished[c.id.Tenant] += p.costs.ofScope(c.id)
+		}
+	}
+	for tenant, a := range p.accounts {
+		extra := max(0, finished[tenant]*p.speed(tenant)-a.unmatched)
+		a.unmatched = 0
+		p.accounts[tenant] = a
+		p.charge(tenant, -extra)
+	}
+}
+
+// The caller of each of the following methods holds p.mu.
+
+func (p *pacer) repayByTime(now time.Time) {
+	elapsed := now.Sub(p.repaidAt)
+	if elapsed <= 0 { // another caller has read the clock later, but got the mutex first
+		return
+	}
+	p.repaidAt = now
+	each := p.entriesIn(elapsed) / float64(max(1, len(p.accounts)))
+	for tenant, a := range p.accounts {
+		repaid := each * p.speed(tenant)
+		a.unmatched += repaid
+		p.accounts[tenant] = a
+		p.charge(tenant, -repaid)
+	}
+}
+
+// charge adds to a tenant's debt. A negative amount repays it, but never below zero.
+func (p *pacer) charge(tenant fsm.TenantID, amount float64) {
+	a := p.accounts[tenant]
+	amount = max(amount, -a.debt)
+	a.debt += amount
+	p.totalDebt += amount
+	if a.debt > 0 {
+		p.accounts[tenant] = a
+	} else {
+		delete(p.accounts, tenant)
+	}
+}
+
+// limit returns the debt from which a tenant's claims are rejected.
+func (p *pacer) limit(now time.Time, tenant fsm.TenantID) float64 {
+	switch {
+	case p.speed(tenant) == 0:
+		return 0
+	case now.Sub(p.accounts[tenant].rejectedAt) < overloadLasts:
+		return p.shareOf(tenant, p.credit())
+	default:
+		return p.shareOf(tenant, p.credit()+p.entriesIn(maxClaimDelay))
+	}
+}
+
+// timeToTurn estimates when a tenant's debt will be back within its credit.
+func (p *pacer) timeToTurn(tenant fsm.TenantID) time.Duration {
+	excess := max(0, p.accounts[tenant].debt-p.shareOf(tenant, p.credit()))
+	wait := excess * float64(len(p.accounts)) * float64(p.commits.usual())
+	return min(time.Duration(wait), maxClaimDelay)
+}
+
+// shareOf returns a tenant's part of a total debt: what the other tenants leave, but at least an equal share.
+func (p *pacer) shareOf(tenant fsm.TenantID, total float64) float64 {
+	own, hasDebt := p.accounts[tenant]
+	tenants := len(p.accounts)
+	if !hasDebt {
+		tenants++
+	}
+	ofOthers := p.totalDebt - own.debt
+	return max(total-ofOthers, total/float64(tenants))
+}
+
+func (p *pacer) credit() float64 { return min(max(p.entriesIn(creditTime), minCredit), maxCredit) }
+
+func (p *pacer) speed(tenant fsm.TenantID) float64 { return 1 - p.pressures[tenant] }
+
+func (p *pacer) entriesIn(d time.Duration) float64 { return float64(d) / float64(p.commits.usual()) }
