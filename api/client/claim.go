@@ -58,6 +58,7 @@ type claimRequest struct {
 	// holdersLease is how much was left of the other holder's lease when the claim first met it. It is 0 if that is unknown,
 	// or if that lease never expires.
 	holdersLease time.Duration
+	spent        time.Duration // see slot.spent
 
 	// The functions of FailOpen and SafeErrors. They are pointers so that this type stays comparable, as in earlier releases.
 	failsOpen *func(error) bool
@@ -206,13 +207,19 @@ func (r *claimRequest) failsOpenAfter(err error) bool {
 // wait (it has no WaitMs), because only such a claim can be sent in a batch with others. Later claims ask the server to
 // wait, except with AtMostOnce.
 func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
+	// Only the first round needs a slot. A later one may wait for a lock, and would block the holder's nested calls.
+	first, err := c.intake.enterClaim(ctx, c.timeout)
+	if err != nil {
+		return Claim{}, err
+	}
 	began := time.Now()
 	waitLeft := func() time.Duration { return r.wait - time.Since(began) }
 	waitIsOver := func() bool { return time.Since(began) >= r.wait }
 
 	sent := began
 	for interval := time.Duration(0); ; interval = nextPollInterval(interval) {
-		claim, err := c.ask(ctx, r, sent)
+		claim, err := c.askInSlot(ctx, r, sent, first)
+		first = slot{}
 		if c.pauseForRateLimit(ctx, r, err, began, interval) {
 			r.WaitMs = 0
 			sent = time.Now()
@@ -265,6 +272,13 @@ func serverWaitMs(ctx context.Context, waitLeft time.Duration) int64 {
 		wait = min(wait, time.Until(deadline))
 	}
 	return roundUp(max(wait, 0), time.Millisecond)
+}
+
+// askInSlot is like ask, and then frees the slot, even if the program's own transport panics.
+func (c *Client) askInSlot(ctx context.Context, r *claimRequest, sent time.Time, s slot) (_ Claim, err error) {
+	defer func() { c.intake.leave(s, err) }()
+	r.spent = s.spent
+	return c.ask(ctx, r, sent)
 }
 
 // ask sends one claim. If the lock is granted, the client counts the lease from the time `sent`, which is before the server

@@ -63,6 +63,7 @@ type Client struct {
 	// shortWaits has the scopes for which inProgress has logged a warning.
 	shortWaits *warnedScopes
 	reports    *reportQueue
+	intake     *intake
 
 	observer         func(context.Context, Observation) // may be nil
 	observerFailures *warnedScopes
@@ -145,6 +146,8 @@ func WithFailFast() Option {
 // WithTimeout sets how long a call retries its request. It also limits the whole call if the context has no deadline. The
 // default is 15 seconds. A shorter timeout also shortens the wait for a single server, and the time that is allowed for
 // saving a result or releasing a lock.
+//
+// In a burst, claims and saves wait for their turn inside the client. That time does not count while earlier calls succeed.
 func WithTimeout(d time.Duration) Option {
 	return func(c *Client) error {
 		if d <= 0 {
@@ -197,6 +200,7 @@ func New(options ...Option) (*Client, error) {
 		losses:    new(sync.Map),
 		guessed:   new(warnedScopes),
 		reports:   new(reportQueue),
+		intake:    newIntake(),
 
 		shortWaits:       new(warnedScopes),
 		observerFailures: new(warnedScopes),

@@ -248,11 +248,18 @@ func (l *Lock) whenEnded(f func()) {
 //
 // If the cluster gives no definite response, the client retries the save in the background for one lease, and for at least a
 // minute. See [Client.Flush].
-func (l *Lock) Complete(ctx context.Context, r types.Result) error {
+func (l *Lock) Complete(ctx context.Context, r types.Result) (err error) {
 	defer l.end()
 	l.kept.Store(true)
 	if err := checkJSON(r.Headers, r.Body); err != nil {
 		return err
+	}
+	slot := l.client.intake.enterSave(ctx, len(r.Body), l.client.timeout)
+	defer func() { l.client.intake.leave(slot, err) }()
+	if _, bounded := ctx.Deadline(); !bounded && slot.spent > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, l.client.timeout-slot.spent)
+		defer cancel()
 	}
 	return l.save(ctx, r)
 }

@@ -34,6 +34,7 @@ type operation struct {
 	kind  *kind
 	body  []byte
 	claim *claimRequest // nil unless kind is claimKind
+	spent time.Duration // see slot.spent
 	// repeated says that the operation was sent more than once, so a copy of it may still reach the cluster.
 	repeated atomic.Bool
 }
@@ -44,7 +45,7 @@ func (c *Client) sendClaim(ctx context.Context, claim *claimRequest) (*types.Cla
 	if e.err != nil {
 		return nil, fmt.Errorf("%w: %w", errNotSent, e.err)
 	}
-	op := &operation{kind: claimKind, body: e.b, claim: claim}
+	op := &operation{kind: claimKind, body: e.b, claim: claim, spent: claim.spent}
 	result, err := c.operate(ctx, op)
 	if err == nil && op.repeated.Load() {
 		claim.unanswered = claim // only one of the copies was answered
@@ -98,7 +99,8 @@ func (c *Client) operate(ctx context.Context, op *operation) (result *types.Clai
 	}
 
 	alone := false
-	err = c.retry(ctx, &request{method: op.kind.method, path: op.kind.path, repeatable: true, repeated: &op.repeated}, func() (err error) {
+	r := &request{method: op.kind.method, path: op.kind.path, repeatable: true, repeated: &op.repeated, spent: op.spent}
+	err = c.retry(ctx, r, func() (err error) {
 		if !alone {
 			result, err = c.joinBatch(ctx, op)
 			alone = err == errSendAlone
@@ -124,6 +126,7 @@ func (op *operation) sendTo(ctx context.Context, c *Client) (*types.ClaimResult,
 		r = requestToClaim(op.claim.Claim)
 	}
 	r.repeated = &op.repeated
+	r.spent = op.spent
 	return call[types.ClaimResult](ctx, c, r)
 }
 

@@ -58,6 +58,8 @@ type request struct {
 	// is required if the field `wait` is set.
 	withWait func(leftMs int64) any
 
+	// spent is how much of the time for retries has passed before the call.
+	spent time.Duration
 	// largestPart is the size of the largest operation, if the body is a batch.
 	largestPart int
 
@@ -347,7 +349,7 @@ func (c *Client) retryDeadline(ctx context.Context, r *request) time.Time {
 	if c.failFast {
 		timeout = min(failFastTimeout, c.timeout)
 	}
-	until := time.Now().Add(timeout + r.wait)
+	until := time.Now().Add(timeout + r.wait - r.spent)
 	if deadline, bounded := ctx.Deadline(); bounded && deadline.Before(until) {
 		return deadline
 	}

@@ -53,7 +53,11 @@ func savedFailure(r *types.Record) error {
 // saveValue completes the record with an encoded value. If the value could not be encoded, is too large, or is refused by
 // the cluster, saveValue saves a note that says so instead. encodeErr is the encoder's error, or nil.
 func (l *Lock) saveValue(ctx context.Context, body []byte, encodeErr error) (kept bool, err error) {
-	ctx, cancel := l.client.reportContext(ctx)
+	ctx = context.WithoutCancel(ctx)
+	timeout := min(reportTimeout, l.client.timeout)
+	slot := l.client.intake.enterSave(ctx, len(body), timeout)
+	defer func() { l.client.intake.leave(slot, err) }()
+	ctx, cancel := context.WithTimeout(ctx, timeout-slot.spent)
 	defer cancel()
 
 	bare := types.Result{Status: http.StatusGone} // the last resort, if the cluster refuses even the note
