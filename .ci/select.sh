@@ -38,7 +38,7 @@ stages_matching() {
 
 # remaining_stages PATTERNS prints the command that runs the required ones of those stages.
 remaining_stages() {
-  stages_matching "$1" | grep -vxE 'fuzz|long-.*' | xargs echo .ci/run
+  stages_matching "$1" | grep -v '^long-' | xargs echo .ci/run
   echo 'The long stages run nightly and before a release, so you need not run them.'
 }
 

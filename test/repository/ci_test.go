@@ -36,7 +36,7 @@ func TestCIReportsEveryFailedStage(t *testing.T) {
 	bodies := map[string]string{
 		"stages/lint":       "step first false 'a b'\nstep second echo the second step ran",
 		"stages/tests":      "step only echo the second stage ran",
-		"stages/fuzz":       "exit 3",
+		"stages/faults":     "exit 3",
 		"stages/race":       "beside step waiting sh -c 'echo it ran beside; exit 1'\nstep other true",
 		"stages/checkers":   "step early sh -c 'echo it ran at priority $(nice); exit 1'",
 		"stages/machines":   "step alone sh -c 'echo a machine failed; exit 1'",
@@ -62,8 +62,8 @@ func TestCIReportsEveryFailedStage(t *testing.T) {
 		want, unwant []string
 	}{
 		{"tests", 0, []string{"the second stage ran"}, []string{"Repeat", "#### lint"}},
-		{"lint tests fuzz", 1, []string{
-			"the second step ran", "the second stage ran", "Repeat it with: .ci/run lint", "this step: false 'a b'", "Repeat it with: .ci/run fuzz",
+		{"lint tests faults", 1, []string{
+			"the second step ran", "the second stage ran", "Repeat it with: .ci/run lint", "this step: false 'a b'", "Repeat it with: .ci/run faults",
 		}, []string{".ci/run tests"}},
 		{"race", 1, []string{"\nit ran beside", "Repeat it with: .ci/run race", "this step: sh -c"}, nil},
 		{"tests checkers", 1, []string{

@@ -79,8 +79,8 @@ func TestPathsNameWhatExists(t *testing.T) {
 	t.Parallel()
 	known := []string{"*", "go", "module", "scripts", "python", "typescript", "workflows"}
 	all := stageNames(t)
-	// The stage lint covers all paths, and the stage fuzz is a short form of the long ones.
-	unnamed := slices.DeleteFunc(slices.Clone(all), func(stage string) bool { return stage == "lint" || stage == "fuzz" })
+	// The stage lint covers all paths.
+	unnamed := slices.DeleteFunc(slices.Clone(all), func(stage string) bool { return stage == "lint" })
 	rows, _ := selecting(t, "rows")
 	for row := range strings.Lines(rows) {
 		columns := strings.Split(row, "|")
