@@ -31,7 +31,8 @@ jobs:
       matrix:
         stage: ${{ fromJSON(needs.choose.outputs.stages) }}
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ startsWith(matrix.stage, 'long-') && 60 || 30 }}
+    # The long stages start with empty caches, and long-lint can take more than an hour on two cores.
+    timeout-minutes: ${{ startsWith(matrix.stage, 'long-') && 120 || 30 }}
     env:
       STAGE: ${{ matrix.stage }}
       CACHE: /tmp/cache
