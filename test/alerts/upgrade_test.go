@@ -17,8 +17,8 @@ import (
 func TestUpgradeIsQuiet(t *testing.T) {
 	testcluster.Nightly(t)
 	begin(t)
-	for version, release := range map[string]testcluster.Release{"0.9.0": testcluster.Release4d10f16, "0.10.0": testcluster.Release92dbb9e} {
-		t.Run(version, func(t *testing.T) {
+	for _, release := range []testcluster.Release{testcluster.ReleaseOf("0.9.0"), testcluster.LastRelease()} {
+		t.Run(release.Version(), func(t *testing.T) {
 			t.Parallel()
 			upgradeQuietly(t, release)
 		})

@@ -13,7 +13,7 @@ import (
 // TestMiddlewareBesideTheRelease shares records between the Go middleware of 55f02ef and today's of each framework.
 // It is not parallel, because a compiler would let the short leases of other tests lapse.
 func TestMiddlewareBesideTheRelease(t *testing.T) {
-	source, err := testcluster.Release55f02ef.Source()
+	source, err := testcluster.ReleaseOf("late 0.4").Source()
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		testcluster.Missing(t, "%v", err)
 	}

@@ -244,7 +244,7 @@ func TestPaymentsPageShowsTestedGo(t *testing.T) {
 // TestPaymentRecipeOf090IsUnchanged compares our copies of the recipe for Stripe with the page of that release.
 func TestPaymentRecipeOf090IsUnchanged(t *testing.T) {
 	t.Parallel()
-	release, err := testcluster.Release4d10f16.Source()
+	release, err := testcluster.ReleaseOf("0.9.0").Source()
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		testcluster.Missing(t, "%v", err)
 	}

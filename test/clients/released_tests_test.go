@@ -19,15 +19,6 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// lastRelease is the release whose client tests run against today's clients. released_tests.json lists those that must fail.
-const lastRelease = testcluster.Release92dbb9e
-
-// earlierReleases have their lists in testdata.
-var earlierReleases = []testcluster.Release{
-	testcluster.Release50d1910, testcluster.Release9b7e554, testcluster.Release1dc4285, testcluster.Release1e7d4f0,
-	testcluster.Release4d10f16,
-}
-
 var earlier = flag.Bool("earlier", false, "run the client tests of the releases before the last one, instead of the last one's")
 
 // waitingSeconds is how long a test with Waits may take.
@@ -44,14 +35,15 @@ type wrongExpectation struct {
 // verdict is what came of one test. Action is pass, fail or skip.
 type verdict struct{ Action, Test, Output string }
 
-// TestTheLastReleasesTests puts the client tests of lastRelease over today's clients. Each language compiles before its test
-// becomes parallel, because a compiler would let the short leases of other tests lapse.
+// TestTheLastReleasesTests puts the client tests of the last release over today's clients. Each language compiles before
+// its test becomes parallel, because a compiler would let the short leases of other tests lapse.
 func TestTheLastReleasesTests(t *testing.T) {
 	if !*earlier {
-		runReleasedTests(t, lastRelease, "released_tests.json")
+		runReleasedTests(t, testcluster.LastRelease(), "released_tests.json")
 		return
 	}
-	for _, r := range earlierReleases {
+	releases := testcluster.ReleasesFrom("0.5.0")
+	for _, r := range releases[:len(releases)-1] {
 		t.Run(r.String(), func(t *testing.T) { runReleasedTests(t, r, "testdata/released_tests_"+r.String()+".json") })
 	}
 }

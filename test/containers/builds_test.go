@@ -22,7 +22,7 @@ type build struct {
 var (
 	current = newBuild("current", func() (string, error) { return "../..", nil })
 	// released is the last release whose pods advertised their names to Raft.
-	released = newBuild("released", testcluster.Release1dc4285.Source)
+	released = newBuild("released", testcluster.ReleaseOf("0.7.0").Source)
 )
 
 func newBuild(name string, source func() (string, error)) *build {

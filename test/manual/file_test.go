@@ -175,10 +175,11 @@ func TestMachinesFileOfARelease(t *testing.T) {
 func TestMachinesFileOfTheLastRelease(t *testing.T) {
 	testcluster.Nightly(t)
 	s := newSite(t, threeMachines...)
+	last := testcluster.LastRelease()
 	old := s.download(lastPackage)
 	const oldUp = "old/usr/bin/syllecta cluster up "
 	s.sh(operator, "dpkg-deb -x "+old+" old; "+oldUp+"--package "+old+" "+threeLogins)
-	s.sh(operator, `printf 'default_ttl_seconds = "7d"\nmax_feature_level = 10\n' >> cluster.toml; `+oldUp)
+	s.sh(operator, fmt.Sprintf(`printf 'default_ttl_seconds = "7d"\nmax_feature_level = %d\n' >> cluster.toml; %s`, last.Level(), oldUp))
 	stop := s.startTraffic()
 	wantVersion := func(version string) {
 		t.Helper()
@@ -193,7 +194,7 @@ func TestMachinesFileOfTheLastRelease(t *testing.T) {
 	wantVersion("0.11.0")
 
 	s.contains(s.sh(operator, upWithFile+" --package "+old), "3 of 3 voters healthy")
-	wantVersion("0.10.0")
+	wantVersion(last.Version())
 	s.contains(s.sh(operator, oldUp), "Nothing was changed") // the release still understands the file and the directory
 
 	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithPackage), "3 of 3 voters healthy")

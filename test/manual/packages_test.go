@@ -26,11 +26,11 @@ const (
 	// firstUpPackage is that of 0.7.0, the first release with cluster up.
 	firstUpPackage = "syllecta-0.7.0.deb"
 	// lastPackage is that of the last release.
-	lastPackage = "syllecta-0.10.0.deb"
+	lastPackage = "syllecta-last.deb"
 )
 
 // release is the last one whose unit overrode the settings file, so its package has the hardest upgrade.
-const release = testcluster.Release9b7e554
+var release = testcluster.ReleaseOf("0.6.0")
 
 var (
 	buildCurrent = sync.OnceValues(func() ([]byte, error) {
@@ -56,8 +56,8 @@ var (
 		currentPackage:  buildCurrent,
 		nextPackage:     buildNext,
 		releasedPackage: builderOf(release),
-		firstUpPackage:  builderOf(testcluster.Release1dc4285),
-		lastPackage:     builderOf(testcluster.Release92dbb9e),
+		firstUpPackage:  builderOf(testcluster.ReleaseOf("0.7.0")),
+		lastPackage:     builderOf(testcluster.LastRelease()),
 	}
 )
 

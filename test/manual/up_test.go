@@ -196,7 +196,7 @@ func TestMachinesReleasedRunbooks(t *testing.T) {
 	testcluster.Nightly(t)
 	s := newSiteWithCluster(t, 3, `default_ttl_seconds = "7d"`)
 	s.saveResults(1)
-	source, err := testcluster.Release1dc4285.Source()
+	source, err := testcluster.ReleaseOf("0.7.0").Source()
 	s.must(err)
 	keys := s.openFile(source+"/docs/tasks/keys.md", varyingInTasks...)
 	keys.runUntil("Rotate or revoke an API key")

@@ -51,7 +51,7 @@ func TestHTTPAPIStays(t *testing.T) {
 		}
 	}
 
-	old, broken := v55f02ef.source(t)+file, filepath.Join(t.TempDir(), "openapi.json")
+	old, broken := released("late 0.4").source(t)+file, filepath.Join(t.TempDir(), "openapi.json")
 	rename := strings.NewReplacer(`"/v1/record/renew"`, `"/v1/record/x"`, `"waitMs"`, `"y"`, `"leaderGapMs"`, `"z"`)
 	must(t, os.WriteFile(broken, []byte(rename.Replace(read(t, old))), 0o600))
 	found := breaks(old, broken)

@@ -13,7 +13,7 @@ func TestReleasedClients(t *testing.T) {
 	for _, release := range chosen(upgradable) {
 		// These tests put the most on the wire: batches, failovers, and results that cross languages.
 		tests := "OnceUnderLeaderKills|StoppedClientCannotOverwrite|LanguagesShareResults|GoREADME"
-		if release.name == v55f02ef.name { // TestTheLastReleasesTests in ../clients runs the suites of the later releases
+		if release.name == released("late 0.4").name { // TestTheLastReleasesTests in ../clients runs the suites of the later releases
 			tests += "|Middleware|TypeScript|Python"
 		}
 		t.Run(release.name, func(t *testing.T) { runReleasedClients(t, release, tests) })

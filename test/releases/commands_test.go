@@ -36,7 +36,7 @@ func TestReleasedSnapshotCommands(t *testing.T) {
 			if inspected["records"] != 3.0 || inspected["locks"] != 1.0 || inspected["featureLevel"] != float64(today.level) {
 				t.Errorf("the backup has %v", inspected)
 			}
-			if release.level > v50d1910.level {
+			if release.level > released("0.5.0").level {
 				s.wantPlainBackup(t, release, backup, saved, inspected)
 				return
 			}

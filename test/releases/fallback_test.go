@@ -9,7 +9,7 @@ import (
 // It is not parallel, for the reason of TestReleasedClients.
 func TestClientsFallBack(t *testing.T) {
 	needEarlier(t)
-	out := run(t, "../clients", "go", "test", "-vet=off", "-count=1", "-v", ".", "-binary", v55f02ef.binary(t), "-fallback",
+	out := run(t, "../clients", "go", "test", "-vet=off", "-count=1", "-v", ".", "-binary", released("late 0.4").binary(t), "-fallback",
 		"-kills=1", "-keys=200", "-run=^TestOnceUnderLeaderKills$")
 	for _, language := range []string{"go", "typescript", "python"} {
 		t.Run(language, func(t *testing.T) {

@@ -29,7 +29,8 @@ func TestCommandWarnsOfIgnoredFields(t *testing.T) {
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	must(t, os.WriteFile(secret, []byte("a secret of the provider"), 0o600))
-	for v, want := range map[*version]int{&v1e7d4f0: 1, &today: 0} {
+	old := released("0.8.0")
+	for v, want := range map[*version]int{&old: 1, &today: 0} {
 		c := startCluster(t, *v, newKEK(t, *v))
 		c.wantLevel(t, v.level)
 		c.cli(t, today, "tenant", "create", "shop")

@@ -8,6 +8,7 @@ import (
 	"log"
 	"os"
 	"os/exec"
+	"slices"
 	"sync"
 	"testing"
 
@@ -23,15 +24,7 @@ type version struct {
 
 var (
 	today    = newVersion("today", 11, "binary", func() (string, error) { return "../..", nil }, testcluster.Build)
-	v581cd29 = released(testcluster.Release581cd29, 0)
-	v55f02ef = released(testcluster.Release55f02ef, 1)
-	v50d1910 = released(testcluster.Release50d1910, 5)
-	v9b7e554 = released(testcluster.Release9b7e554, 6)
-	v1dc4285 = released(testcluster.Release1dc4285, 7)
-	v1e7d4f0 = released(testcluster.Release1e7d4f0, 8)
-	v4d10f16 = released(testcluster.Release4d10f16, 9)
-	v92dbb9e = released(testcluster.Release92dbb9e, 10)
-	releases = []version{v581cd29, v55f02ef, v50d1910, v9b7e554, v1dc4285, v1e7d4f0, v4d10f16, v92dbb9e}
+	releases = releasedVersions()
 	// upgradable are the releases that upgrade node by node. They also have clients and a description of the API.
 	upgradable = releases[1:]
 
@@ -57,8 +50,18 @@ func needEarlier(t *testing.T) {
 	}
 }
 
-func released(r testcluster.Release, level uint32) version {
-	return newVersion(r.String(), level, "binary-"+r.String(), r.Source, r.Build)
+func releasedVersions() (versions []version) {
+	for _, r := range testcluster.ReleasesFrom("early 0.4") {
+		versions = append(versions, newVersion(r.String(), r.Level(), "binary-"+r.String(), r.Source, r.Build))
+	}
+	return versions
+}
+
+// released returns the release with a version number, such as "0.9.0".
+func released(number string) version {
+	name := testcluster.ReleaseOf(number).String()
+	i := slices.IndexFunc(releases, func(v version) bool { return v.name == name })
+	return releases[i]
 }
 
 func newVersion(name string, level uint32, flagName string, source func() (string, error), build func(dir string) (string, error)) version {

@@ -15,8 +15,9 @@ import (
 func TestMigration(t *testing.T) {
 	needEarlier(t)
 	t.Parallel()
-	kek, backup := newKEK(t, v581cd29), filepath.Join(t.TempDir(), "backup")
-	old := startCluster(t, v581cd29, kek)
+	release := released("early 0.4")
+	kek, backup := newKEK(t, release), filepath.Join(t.TempDir(), "backup")
+	old := startCluster(t, release, kek)
 	s := openShop(t, old)
 	stop := s.load(t)
 	s.progress(t)
@@ -30,7 +31,7 @@ func TestMigration(t *testing.T) {
 	}
 	for i := range old.urls {
 		wantRefusal(t, filepath.Join(old.dir, nodeID(i)))
-		must(t, old.StartNode(i, v581cd29.binary(t)))
+		must(t, old.StartNode(i, release.binary(t)))
 	}
 	must(t, old.WaitReady())
 	before := object{}

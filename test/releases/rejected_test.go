@@ -13,8 +13,9 @@ import (
 func TestOlderNodesApplyRejectedClaims(t *testing.T) {
 	needEarlier(t)
 	t.Parallel()
-	c := startCluster(t, v4d10f16, newKEK(t, v4d10f16))
-	c.cli(t, v4d10f16, "plan", "set", "slow", "--requests-per-second=1")
+	release := released("0.9.0")
+	c := startCluster(t, release, newKEK(t, release))
+	c.cli(t, release, "plan", "set", "slow", "--requests-per-second=1")
 	slug, _, key, err := c.NewTenant(t.Context(), types.NewTenant{Plan: "slow"})
 	must(t, err)
 	must(t, c.StopNode(0))

@@ -53,8 +53,8 @@ func upgradeAndGoBack(t *testing.T, release version) {
 	if text := run(t, "", old, "snapshot", "inspect", backup); !strings.Contains(text, fmt.Sprintln("Feature level ", release.level)) {
 		t.Errorf("the release could not restore this backup:\n%s", text)
 	}
-	if release.level == v50d1910.level { // a backup of a higher level is wrapped for it
-		s.wantCLIRefused(t, v55f02ef, "needs version 0.5.0 or later", "snapshot", "save", backup+".older")
+	if release.level == released("0.5.0").level { // a backup of a higher level is wrapped for it
+		s.wantCLIRefused(t, released("late 0.4"), "needs version 0.5.0 or later", "snapshot", "save", backup+".older")
 	}
 
 	t.Log("back: the old binary opens the log and the snapshots that the new one wrote")

@@ -105,7 +105,7 @@ var allowedImports = map[string][]string{
 	"test/internal/faults":         {"test/testcluster"},
 	"test/internal/history":        {},
 	"test/internal/senders":        {},
-	"test/stored":                  {},
+	"test/stored":                  {"test/testcluster"},
 	"test/testcluster":             {"api/client", "api/types"},
 
 	"cmd/syllecta/packaging/manual": {},

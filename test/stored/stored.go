@@ -1,7 +1,6 @@
 // Package stored gives tests the data directories and backups that released binaries wrote. There is one archive for each
 // release. The scripts in testdata that made the archives describe their contents: record.py for the releases before 0.5.0,
-// record_release.py for 0.5.0 and 0.6.0, record_level7.py for 0.7.0, record_level8.py for 0.8.0, record_level9.py for 0.9.0,
-// and record_level10.py for 0.10.0.
+// record_release.py for 0.5.0 and 0.6.0, and record_levelN.py for the first release of each later feature level N.
 package stored
 
 import (
@@ -18,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 //go:embed testdata/*.tar.gz
@@ -25,7 +26,14 @@ var archives embed.FS
 
 // Releases are the commits that have an archive, oldest first. The data of the first one can be upgraded only through a
 // backup.
-var Releases = []string{"581cd29", "55f02ef", "50d1910", "9b7e554", "1dc4285", "1e7d4f0", "4d10f16", "92dbb9e"}
+var Releases = shortCommits()
+
+func shortCommits() (commits []string) {
+	for _, release := range testcluster.ReleasesFrom("early 0.4") {
+		commits = append(commits, release.String())
+	}
+	return commits
+}
 
 // Directories are the names of the data directories of each release.
 var Directories = []string{"wal-log", "wal-snapshot", "boltdb-log", "boltdb-snapshot"}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"maps"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -43,20 +42,14 @@ func TestJudge(t *testing.T) {
 
 // releaseNamed returns the release with a version or a short commit. The releases before 0.5.0 have neither reconcile nor the proxy.
 func releaseNamed(name string) (testcluster.Release, error) {
-	known := map[string]testcluster.Release{
-		"0.5.0":  testcluster.Release50d1910,
-		"0.6.0":  testcluster.Release9b7e554,
-		"0.7.0":  testcluster.Release1dc4285,
-		"0.8.0":  testcluster.Release1e7d4f0,
-		"0.9.0":  testcluster.Release4d10f16,
-		"0.10.0": testcluster.Release92dbb9e,
-	}
-	for version, release := range known {
-		if name == version || name == release.String() {
+	var known []string
+	for _, release := range testcluster.ReleasesFrom("0.5.0") {
+		if name == release.Version() || name == release.String() {
 			return release, nil
 		}
+		known = append(known, release.Version())
 	}
-	return "", fmt.Errorf("-clients is %q; want one of %s", name, slices.Sorted(maps.Keys(known)))
+	return "", fmt.Errorf("-clients is %q; want one of %s", name, known)
 }
 
 // prepare builds the binary and the programs of the chosen subjects.
