@@ -6,7 +6,6 @@ package stored
 import (
 	"archive/tar"
 	"compress/gzip"
-	"embed"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -21,8 +20,21 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-//go:embed testdata/*.tar.gz
-var archives embed.FS
+// archives is the directory of the archives. Its go.mod keeps them out of the module that users of the Go client download, so
+// they cannot be embedded. The path is found at startup, because a test may change the working directory.
+var archives = filepath.Join(moduleRoot(), "test", "stored", "testdata")
+
+// moduleRoot searches upward from the working directory, because -trimpath removes the source's path from the binary.
+func moduleRoot() string {
+	dir, _ := os.Getwd() // after an error, Unpack reports the missing file
+	for dir != filepath.Dir(dir) {
+		if _, err := os.Stat(filepath.Join(dir, "test", "stored", "stored.go")); err == nil {
+			break
+		}
+		dir = filepath.Dir(dir)
+	}
+	return dir
+}
 
 // Releases are the commits that have an archive, oldest first. The data of the first one can be upgraded only through a
 // backup.
@@ -50,9 +62,9 @@ func Unpack(t testing.TB, commit string, prefixes ...string) string {
 }
 
 func unpack(commit, dir string, prefixes []string) error {
-	f, err := archives.Open("testdata/" + commit + ".tar.gz")
+	f, err := os.Open(filepath.Join(archives, commit+".tar.gz"))
 	if err != nil {
-		return err
+		return fmt.Errorf("%w; only a clone or a source archive of the repository includes the stored data", err)
 	}
 	defer f.Close()
 	z, err := gzip.NewReader(f)
