@@ -91,6 +91,9 @@ func wantStoredState(t *testing.T, m *fsm.Machine) {
 	if m.Directory().HasLevel(fsm.Level10) {
 		wantStoredLevel10(t, m)
 	}
+	if m.Directory().HasLevel(fsm.Level11) {
+		wantStoredLevel11(t, m)
+	}
 }
 
 // listenersTenant is in the files from feature level 9 on.

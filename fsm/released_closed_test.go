@@ -13,10 +13,10 @@ import (
 )
 
 // lastReleasedLevel and all lower levels are closed.
-const lastReleasedLevel = Level10
+const lastReleasedLevel = Level11
 
 // usesOfReleasedLevels says how often the code of this package names each released level. Only a refactoring may change a count.
-var usesOfReleasedLevels = map[string]int{"Level5": 57, "Level6": 79, "Level7": 38, "Level8": 13, "Level9": 14, "Level10": 15}
+var usesOfReleasedLevels = map[string]int{"Level5": 57, "Level6": 79, "Level7": 38, "Level8": 13, "Level9": 14, "Level10": 15, "Level11": 0}
 
 const useNextLevel = "a released level never changes, so use the next one, as .github/CONTRIBUTING.md describes"
 

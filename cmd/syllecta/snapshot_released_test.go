@@ -25,7 +25,11 @@ func TestReleasedEncryptedBackupsRestore(t *testing.T) {
 		t.Run(commit, func(t *testing.T) {
 			dir := stored.Unpack(t, commit, "wal-log.", "identity", "kek")
 			backup, identity, kek := filepath.Join(dir, "wal-log.backup.age"), filepath.Join(dir, "identity"), filepath.Join(dir, "kek")
-			wantKeptPayloads(t, decryptedState(t, backup, identity), kek)
+			m := decryptedState(t, backup, identity)
+			wantKeptPayloads(t, m, kek)
+			if m.Directory().HasLevel(fsm.Level11) {
+				wantEventsWithoutBody(t, m, kek)
+			}
 
 			token := "--admin-token-file=" + clitest.WriteFile(t, clitest.Token, 0o600)
 			server := "--server=" + startServer(t, token, "--kek-file="+kek).url
@@ -66,33 +70,65 @@ func decryptedState(t *testing.T, backup, identity string) *fsm.Machine {
 	return m
 }
 
-// wantKeptPayloads decrypts and decompresses the payloads of the delivered and of the unmatched event.
-func wantKeptPayloads(t *testing.T, m *fsm.Machine, kekFile string) {
+// decryptedPayloads returns the payloads of a tenant's events.
+func decryptedPayloads(t *testing.T, m *fsm.Machine, id fsm.TenantID, kekFile string) map[*fsm.Event][]byte {
 	t.Helper()
 	keks, err := envelope.LoadKEKs(kekFile)
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept := m.Directory().Tenant(3)
-	key, err := keks.Unwrap(kept.PublicID, []byte(kept.DataKey))
+	tenant := m.Directory().Tenant(id)
+	key, err := keks.Unwrap(tenant.PublicID, []byte(tenant.DataKey))
 	if err != nil {
 		t.Fatal(err)
 	}
 	log := m.EventLog()
 	defer log.Close()
-	events := log.List(fsm.EventQuery{Tenant: kept.ID, Limit: 10}).Events
-	if len(events) != 2 {
-		t.Fatalf("%d events, want 2", len(events))
+	payloads := make(map[*fsm.Event][]byte)
+	for _, e := range log.List(fsm.EventQuery{Tenant: id, Limit: 10}).Events {
+		payloads[e], err = key.Open("event/"+m.Directory().SourceByID(e.Source).OriginID(), m.Event(id, e.ID).Payload)
+		if err != nil {
+			t.Fatalf("decrypting %s: %v", e.ProviderID, err)
+		}
 	}
-	for _, e := range events {
-		plain, err := key.Open("event/"+m.Directory().SourceByID(e.Source).OriginID(), m.Event(kept.ID, e.ID).Payload)
-		if err != nil || !webhook.IsCompressed(plain) {
-			t.Fatalf("%s has no compressed payload: %v", e.ProviderID, err)
+	return payloads
+}
+
+// wantKeptPayloads decrypts and decompresses the payloads of the delivered and of the unmatched event.
+func wantKeptPayloads(t *testing.T, m *fsm.Machine, kekFile string) {
+	t.Helper()
+	const keptTenant = 3
+	payloads := decryptedPayloads(t, m, keptTenant, kekFile)
+	if len(payloads) != 2 {
+		t.Fatalf("%d events, want 2", len(payloads))
+	}
+	for e, plain := range payloads {
+		if !webhook.IsCompressed(plain) {
+			t.Fatalf("%s has no compressed payload", e.ProviderID)
 		}
 		var got struct{ Currency, Note string }
 		s, err := webhook.DecodeStored(plain)
 		if err != nil || json.Unmarshal(s.Payload, &got) != nil || got.Currency != e.ProviderID || got.Note != strings.Repeat("kept ", 2000) {
 			t.Errorf("the payload of %s is %.100s, %v", e.ProviderID, s.Payload, err)
+		}
+	}
+}
+
+// wantEventsWithoutBody checks that the events of record_level11.py are still recognized as having no body.
+func wantEventsWithoutBody(t *testing.T, m *fsm.Machine, kekFile string) {
+	t.Helper()
+	const sendersTenant = 10
+	payloads := decryptedPayloads(t, m, sendersTenant, kekFile)
+	if len(payloads) != 3 {
+		t.Fatalf("%d events, want 3", len(payloads))
+	}
+	for e, plain := range payloads {
+		s, err := webhook.DecodeStored(plain)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !webhook.IsWithoutBody(s.Headers) {
+			t.Errorf("the headers of %s are %v, want the mark of an event without a body", e.ProviderID, s.Headers)
 		}
 	}
 }

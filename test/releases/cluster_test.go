@@ -110,12 +110,23 @@ func send(method, url string, header http.Header, body []byte) (status int, resp
 
 // call asks random nodes until one decides. A refusal is an error, and its problem is returned too.
 func (c *cluster) call(route string, header http.Header, body object) (got object, err error) {
-	method, path, _ := strings.Cut(route, " ")
-	var request, response []byte
+	var request []byte
 	if body != nil {
 		request, _ = json.Marshal(body)
 	}
-	var status int
+	status, response, err := c.callRaw(route, header, request)
+	if err != nil {
+		return nil, err
+	}
+	if json.Unmarshal(response, &got) != nil || status >= 300 {
+		return got, fmt.Errorf("%s %s: %d %s", route, request, status, response)
+	}
+	return got, nil
+}
+
+// callRaw is like call, but returns the response as it is.
+func (c *cluster) callRaw(route string, header http.Header, request []byte) (status int, response []byte, err error) {
+	method, path, _ := strings.Cut(route, " ")
 	err = testcluster.Poll(func() (err error) {
 		status, response, err = send(method, c.urls[rand.IntN(len(c.urls))]+path, header, request)
 		if status == http.StatusServiceUnavailable || status == http.StatusTooManyRequests {
@@ -124,12 +135,9 @@ func (c *cluster) call(route string, header http.Header, body object) (got objec
 		return err
 	})
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", route, err)
+		return 0, nil, fmt.Errorf("%s: %w", route, err)
 	}
-	if json.Unmarshal(response, &got) != nil || status >= 300 {
-		return got, fmt.Errorf("%s %s: %d %s", route, request, status, response)
-	}
-	return got, nil
+	return status, response, nil
 }
 
 func (c *cluster) ok(t *testing.T, route, token string, body object) object {

@@ -35,6 +35,9 @@ func upgradeAndGoBack(t *testing.T, release version) {
 	if release.level >= 10 {
 		s.addJobsOfLevel10(t)
 	}
+	if release.level >= 11 {
+		s.addJobsOfLevel11(t)
+	}
 	stop := s.load(t)
 	s.lead(t, 2)
 	s.progress(t)

@@ -42,6 +42,7 @@ var releaseTable = []releaseRow{
 	{"0.8.0", Release1e7d4f0, 8},
 	{"0.9.0", Release4d10f16, 9},
 	{"0.10.0", Release92dbb9e, 10},
+	{"0.11.0", "06fb93e52545223bc719ed643221f4f2c005881a", 11},
 }
 
 // ReleasesFrom returns the release with this version and all later ones, oldest first. It panics if the version is unknown.
