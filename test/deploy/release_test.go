@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-const version = "0.11.0-rc.1"
+const version = "0.12.0-rc.1"
 
 func TestRelease(t *testing.T) {
 	dist := t.TempDir()
