@@ -12,26 +12,75 @@ import (
 const FeatureLevel = Level11
 
 // Level5 is the feature level of version 0.5.0. It comes directly after level 1, because release 581cd29 used the numbers 2
-// to 4 for older formats.
+// to 4 for older formats. It turns on these rules:
+//   - A lock counts its attempts, and a result keeps the fence, attempt and owner of its lock.
+//   - A source can have several destinations, a token or a challenge, and more providers are available.
+//   - An event can have a distinction, and a payload of up to MaxLargeEventPayloadBytes.
+//   - The plan limits a tenant's stored events, and each source has a quota of those limits. A rejected event evicts nothing.
+//   - Delivered and ignored events are evicted before MaxStoredBytes rejects anything, and when they exceed the plan's limits.
+//   - A provider's resend replaces an event that can no longer reach its destination, instead of being a duplicate.
+//   - [PutSession] stores sign-in links and sessions, and replaces [UseLink].
+//   - Usage is also counted by the hour, and a past time is converted with the wall-clock offset that applied then.
+//   - Audited commands on records count against the tenant's daily audit limit. An empty cluster's first level is not audited.
+//   - A snapshot can be a checkpoint.
 const Level5 = 5
 
-// Level6 is the feature level of version 0.6.0.
+// Level6 is the feature level of version 0.6.0. It turns on these rules:
+//   - A takeover records the earlier holder, when its work began, and whether all attempts had one owner. [Renew] can begin a new
+//     attempt.
+//   - [DeleteTenant], [DeleteRecords], [DeletionStep], [EraseEvents], [ForgetEvent] and [ReplayTo] are allowed.
+//   - A new tenant hashes the keys in its audit entries, and has PayloadReplayWindow by default.
+//   - A destination can have a filter and an order key, and a source can have a [Dedupe] setting.
+//   - Distinctions are compared part by part, and a duplicate is also recognized by its [FormerID].
+//   - A destination without a URL takes no events. An event that no destination takes keeps its payload, and a resend replaces
+//     the event once that payload is gone.
+//   - A settled event evicts only other settled events. An entry's evictions for MaxStoredBytes are limited.
+//   - Warning events are sent for each destination, also report dead letters and 410 responses, and have their own storage rule.
+//   - Summary rows count an event under every name of its type.
+//   - The gateway compresses payloads, and accepts larger webhooks.
 const Level6 = 6
 
-// Level7 is the feature level of version 0.7.0.
+// Level7 is the feature level of version 0.7.0. It turns on these rules:
+//   - [Renew] can mark an attempt as declined, which the next holder learns.
+//   - An excused delivery attempt keeps the event's position in the queue and in its retry schedule.
+//   - An outage of a destination causes the warning event "destination.failing".
+//   - The payloads of settled events are a cache that is evicted in order of arrival, also by [EvictPayloads].
+//   - Under PayloadMetadataOnly, an unmatched event keeps its payload only if its destination lacks nothing but a URL.
+//   - Events and replays carry the version of the filters that were evaluated for them.
+//   - [ReplayTo] evicts after each copy, and leaves a quarter of the quota free while the destination has a queue.
+//   - [ForceDelete] is allowed. A source remembers its removed destinations, so that their webhooks remain duplicates.
+//   - An event's present id takes precedence over its former id, because more webhooks are split into several events.
 const Level7 = 7
 
-// Level8 is the feature level of version 0.8.0.
+// Level8 is the feature level of version 0.8.0. It turns on these rules:
+//   - Delivered, ignored and unmatched events form one history, which is evicted from its oldest end. Only its bytes are limited,
+//     unless the plan sets MaxEvents.
+//   - [EvictPayloads] spares the events that await a destination.
+//   - A duplicate counts once in the totals, instead of once for each destination.
+//   - An event carries the provider's API version, and a duplicate in another version is recorded.
+//   - [WarnOfOutage] is allowed.
+//   - [ReplayTo] restores the dedupe record of an unmatched event that a resend has replaced.
 const Level8 = 8
 
-// Level9 is the feature level of version 0.9.0.
+// Level9 is the feature level of version 0.9.0. It turns on these rules:
+//   - A destination can be temporary, deliver to listeners, or have a secret for re-signing. [RemoveTemporary] is allowed.
+//   - [AcceptEvent] can address a single destination, as a test payload does.
+//   - The gateway accepts a header in a filter, an order key or a search, and a signing secret that the user supplies.
 const Level9 = 9
 
-// Level10 is the feature level of version 0.10.0.
+// Level10 is the feature level of version 0.10.0. It turns on these rules:
+//   - API keys and sign-in links can have ScopeWebhooksRead and ScopeWebhooksListen.
+//   - A temporary destination records its creator, and [ReplayTo] can copy events to it.
+//   - [AuditTest] is allowed. Tests and new temporary destinations get one audit entry per actor, source, action and hour, and
+//     do not count against the daily audit limit.
+//   - An attempt can store the reason why its response body was withheld.
+//   - The gateway re-signs deliveries for providers whose signatures have no timestamp.
 const Level10 = 10
 
-// Level11 is the feature level of version 0.11.0. It changes no rule of the state machine. It allows options of a source, and
-// stored events, that older nodes would not understand.
+// Level11 is the feature level of versions 0.11.0 and 0.12.0. It changes no rule of the state machine. It turns on these rules of
+// the gateway, whose stored data older nodes would not understand:
+//   - A generic source can have the options challenge.header, challenge.field and emptyResponse.
+//   - A generic source with a token accepts events without a body.
 const Level11 = 11
 
 // UsableLevel returns the highest level, up to limit, at which a cluster can run.
