@@ -30,6 +30,8 @@ type starvation struct {
 	metrics *metrics
 	raft    *raft.Raft // set before watch
 	losses  lostLeaderships
+	// configuring is Node.configuring. Raft replaces all reloadable settings at once, so concurrent changes would undo each other.
+	configuring *sync.Mutex
 
 	mu   sync.Mutex // guards last
 	last time.Time  // when the process was last late by more than half an election timeout
@@ -98,6 +100,8 @@ func (s *starvation) adaptTimeouts() {
 		heartbeat *= starvedBackoff
 		election *= starvedBackoff
 	}
+	s.configuring.Lock()
+	defer s.configuring.Unlock()
 	c := s.raft.ReloadableConfig()
 	if c.HeartbeatTimeout == heartbeat {
 		return
