@@ -228,14 +228,15 @@ it with: syllecta manual webhooks/other-senders.md`,
 		if err := reportSourceWith(f, made, err, asText); err != nil {
 			return err
 		}
-		// The notes come last, so that a terminal shows the next steps first.
+		// The notes follow the source, so that a terminal shows the next steps first.
 		if made.Raw {
 			adviseOnRaw(f.Term, made)
 		}
-		if !f.Term.JSON {
-			adviseOnEqualContent(f.Term, made)
+		if f.Term.JSON {
+			return nil
 		}
-		return nil
+		adviseOnEqualContent(f.Term, made)
+		return printTrailingSecret(f.Term, made)
 	})
 	return cmd
 }

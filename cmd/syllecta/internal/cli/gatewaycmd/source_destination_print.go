@@ -69,10 +69,13 @@ func reportDestination(f *cli.TenantFlags, d *types.Destination, err error) erro
 		for _, line := range lines {
 			w.AppendRow(cli.Row(line[0], line[1]))
 		}
-		if err := printSteps(f.Term, signingSecretStep(x)); err != nil {
+		if err := printSteps(f.Term, leadingSecretStep(f.Term, x)); err != nil {
 			return err
 		}
-		return printWithSigning(f.Term, w, x)
+		if err := printWithSigning(f.Term, w, x); err != nil {
+			return err
+		}
+		return printTrailingSecret(f.Term, x)
 	})
 }
 

@@ -104,10 +104,13 @@ func reportSourceWith(f *cli.TenantFlags, x *types.Source, err error, asText fun
 }
 
 func printSource(t *cli.Terminal, x *types.Source) error {
-	if err := printSteps(t, signingSecretStep(x)); err != nil {
+	if err := printSteps(t, leadingSecretStep(t, x)); err != nil {
 		return err
 	}
-	return printSourceWith(t, x, endingOf)
+	if err := printSourceWith(t, x, endingOf); err != nil {
+		return err
+	}
+	return printTrailingSecret(t, x)
 }
 
 func printSourceWith(t *cli.Terminal, x *types.Source, describeSecret func(*types.SourceSecret) string) error {

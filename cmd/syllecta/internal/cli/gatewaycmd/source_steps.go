@@ -13,19 +13,25 @@ import (
 // A command that creates a source, a destination or a signing secret begins its output with what the user must do next.
 //
 // Scripts extract the secret with `grep -o 'whsec_.*'`. So the secret must end its line, and no other line may mention that prefix.
+// Other scripts take the last word. So unless standard output is a terminal, the step with the secret comes last.
 
 // step is the lines of one thing that the user must do. It is empty if there is nothing to do.
 type step []string
+
+func (s step) text() string {
+	var text strings.Builder
+	for _, line := range s {
+		text.WriteString(cli.Printable(line) + "\n")
+	}
+	return text.String()
+}
 
 // printSteps prints each step as a paragraph, with an empty line after it.
 func printSteps(t *cli.Terminal, steps ...step) error {
 	var text strings.Builder
 	for _, lines := range steps {
-		for _, line := range lines {
-			text.WriteString(cli.Printable(line) + "\n")
-		}
 		if len(lines) > 0 {
-			text.WriteString("\n")
+			text.WriteString(lines.text() + "\n")
 		}
 	}
 	return t.PrintText(text.String())
@@ -33,7 +39,7 @@ func printSteps(t *cli.Terminal, steps ...step) error {
 
 // printNewSource prints the steps that put a new source to work, and then the source. withTenant completes a suggested command.
 func printNewSource(t *cli.Terminal, x *types.Source, withTenant func(command string) string) error {
-	err := printSteps(t, registerStep(x), signingSecretStep(x), providerSecretStep(x, withTenant), destinationStep(x, withTenant))
+	err := printSteps(t, registerStep(x), leadingSecretStep(t, x), providerSecretStep(x, withTenant), destinationStep(x, withTenant))
 	if err != nil {
 		return err
 	}
@@ -69,6 +75,22 @@ func isLocalURL(text string) bool {
 		return u.Hostname() == "localhost"
 	}
 	return address.IsLoopback() || address.IsPrivate()
+}
+
+// leadingSecretStep returns the step with the signing secret for a terminal, and an empty step for a script.
+func leadingSecretStep(t *cli.Terminal, x *types.Source) step {
+	if !cli.IsTerminal(t.Out) {
+		return nil
+	}
+	return signingSecretStep(x)
+}
+
+// printTrailingSecret prints the step with the signing secret for a script. The command must print nothing afterwards.
+func printTrailingSecret(t *cli.Terminal, x *types.Source) error {
+	if x.SigningSecret == "" || cli.IsTerminal(t.Out) {
+		return nil
+	}
+	return t.PrintText("\n" + signingSecretStep(x).text())
 }
 
 // signingSecretStep is empty unless the response contains a new signing secret.

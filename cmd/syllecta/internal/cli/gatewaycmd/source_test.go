@@ -80,14 +80,14 @@ attempts in flight       0
 events queued            9
 secrets                  none
 `
-	rollingLine = "old signing secret     still valid until 2026-11-24T11:00:00.000Z\n"
-	signingLine = "\nSigning secret of deliveries, shown only once: whsec_made\n"
-	rolledSteps = "Save the new signing secret, and configure it in your service before the old one expires at 2026-11-24T11:00:00.000Z." +
-		signingLine + "\n"
+	rollingLine  = "old signing secret     still valid until 2026-11-24T11:00:00.000Z\n"
+	signingLine  = "\nSigning secret of deliveries, shown only once: whsec_made\n"
+	rolledSecret = "\nSave the new signing secret, and configure it in your service before the old one expires at 2026-11-24T11:00:00.000Z." +
+		signingLine
 	createdSteps = "Register this URL with Stripe (Workbench → Webhooks → Add destination):\n" +
-		"  https://in.example/v1/t/shop/webhooks/stripe\n\n" +
-		"Save the signing secret. Your service needs it to verify deliveries." + signingLine + "\n"
-	noSecretIn = "standard input: it must contain one line of 1 to 2048 bytes"
+		"  https://in.example/v1/t/shop/webhooks/stripe\n\n"
+	createdSecret = "\nSave the signing secret. Your service needs it to verify deliveries." + signingLine
+	noSecretIn    = "standard input: it must contain one line of 1 to 2048 bytes"
 )
 
 // rolled is a source that signs with two secrets.
@@ -153,7 +153,7 @@ func TestSourceVerbs(t *testing.T) {
 			"no such thing (not_found); list the sources with: syllecta source list --tenant shop", cli.ExitNotFound},
 
 		{"source create stripe --tenant shop --secret-file " + secretFile,
-			[]string{"POST " + shopSources + ` {"provider":"stripe","secrets":["whsec_a"]}`}, createdSteps + stripeMembers, "", cli.ExitOK},
+			[]string{"POST " + shopSources + ` {"provider":"stripe","secrets":["whsec_a"]}`}, createdSteps + stripeMembers + createdSecret, "", cli.ExitOK},
 		{"source create stripe --tenant shop --json --name eu --callback-url https://x --secret-file " + secretFile +
 			" --secret-file " + otherFile + ` --options {"webhookId":"1"} --raw --dedupe-window 24h --retry-delays 5s,10m ` +
 			"--max-concurrency 4 --max-per-second 9", []string{"POST " + shopSources + ` {"provider":"stripe","name":"eu",` +
@@ -218,12 +218,12 @@ func TestSourceVerbs(t *testing.T) {
 			"the test event was accepted; see its attempts with: syllecta events show evt_1 --tenant shop\n" +
 				"this test does not verify the provider's secret or the source's options; send a real webhook to check them\n", "", cli.ExitOK},
 		{"source roll-signing-secret src_1 --tenant shop", []string{"POST " + stripe + "/signing-secret {}"},
-			rolledSteps + stripeMembers + rollingLine, "", cli.ExitOK},
+			stripeMembers + rollingLine + rolledSecret, "", cli.ExitOK},
 		{"source roll-signing-secret src_1 --tenant shop --json", []string{"POST " + stripe + "/signing-secret {}"},
 			made(rolled(stripeSource)) + "\n", "", cli.ExitOK},
 		{"source roll-signing-secret stripe --tenant shop --overlap 72h",
 			[]string{listShop, "POST " + stripe + `/signing-secret {"overlapSeconds":259200}`},
-			rolledSteps + stripeMembers + rollingLine, "", cli.ExitOK},
+			stripeMembers + rollingLine + rolledSecret, "", cli.ExitOK},
 		{"source roll-signing-secret src_1 --tenant shop --overlap 0s --json",
 			[]string{"POST " + stripe + `/signing-secret {"overlapSeconds":0}`}, made(rolled(stripeSource)) + "\n", "", cli.ExitOK},
 		{"source roll-signing-secret src_1 --tenant shop --overlap 168h --json",
