@@ -85,8 +85,8 @@ func (t *Terminal) Note(text string) {
 	}
 }
 
-// Announce says what a command has done, and what the user should do next. Call it before printing the result. It prints
-// nothing if Out is redirected, so a script gets only the result, even if it captures both streams.
+// Announce says what a command has done, and what the user should do next. It prints nothing if Out is redirected, so a
+// script gets only the result, even if it captures both streams.
 func (t *Terminal) Announce(format string, args ...any) {
 	if IsTerminal(t.Out) {
 		fmt.Fprintln(t.Err, Printable(fmt.Sprintf(format, args...)))

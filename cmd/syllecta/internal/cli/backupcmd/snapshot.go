@@ -282,8 +282,9 @@ func printSaved(t *cli.Terminal, file *inspectedFile, recipients int) error {
 	if err := t.Say("saved %s: %s, from cluster %s at index %d", file.path, summary, file.Backup.ClusterName, file.State.Index); err != nil {
 		return err
 	}
-	return t.Say("Next, copy the backup to a safe place outside the cluster. It does not include the key-encryption key, " +
+	t.Announce("Next, copy the backup to a safe place outside the cluster. It does not include the key-encryption key, " +
 		"so keep a separate copy of that key.")
+	return nil
 }
 
 // recipientsOf returns the recipients of --encrypt-to and --recipients-file together.

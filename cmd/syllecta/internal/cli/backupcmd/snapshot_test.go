@@ -110,9 +110,7 @@ func TestSnapshotSave(t *testing.T) {
 	dir := t.TempDir()
 	path := filepath.Join(dir, "b.snapshot")
 	out, errText, code := program.Run(t, a.env(), "snapshot", "save", path)
-	want := fmt.Sprintf("saved %s: %s, 1 record, 0 locks, from cluster blue at index 3\n"+
-		"Next, copy the backup to a safe place outside the cluster. "+
-		"It does not include the key-encryption key, so keep a separate copy of that key.\n",
+	want := fmt.Sprintf("saved %s: %s, 1 record, 0 locks, from cluster blue at index 3\n",
 		path, words.Size(int64(len(a.save))))
 	if code != cli.ExitOK || out != want || errText != "" {
 		t.Errorf("%d %q %q", code, out, errText)
