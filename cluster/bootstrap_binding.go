@@ -101,10 +101,10 @@ func (b *clusterBinding) objection(clusterID string, voters []raft.ServerID) err
 		return fmt.Errorf("it belongs to cluster %s", kept.ClusterID)
 	case !slices.Equal(kept.InitialVoters, voters):
 		return fmt.Errorf("it has already agreed to bootstrap with %v; run only these nodes until the cluster exists, "+
-			"or empty its data directory if that is no longer possible", kept.InitialVoters)
+			"or move its data directory aside if that is no longer possible", kept.InitialVoters)
 	case kept.ClusterID != clusterID:
 		return fmt.Errorf("it has already agreed to bootstrap cluster %s with the same nodes; if %s has since lost its disk, "+
-			"empty the data directories of all these nodes", kept.ClusterID, kept.InitialVoters[0])
+			"move the data directories of all these nodes aside", kept.ClusterID, kept.InitialVoters[0])
 	}
 	return nil
 }

@@ -281,7 +281,7 @@ func (m *membership) askToJoin(ctx context.Context, at string, who hello) {
 	bound, voters := m.handshake.binding.initialVoters()
 	if voters != nil && bound != who.ClusterID {
 		m.refusedToJoin(who, fmt.Sprintf("this node has already agreed to bootstrap cluster %s with %v; to join another cluster, "+
-			"empty its data directory", bound, voters))
+			"move its data directory aside", bound, voters))
 		return
 	}
 	reply, err := m.requestMembership(ctx, located(who.NodeID, raft.ServerAddress(at)), who.ClusterID)
@@ -353,7 +353,7 @@ func (m *membership) acceptCluster(clusterID string) error {
 		return errHasCluster
 	}
 	if bound, voters := binding.initialVoters(); voters != nil && bound != clusterID && !m.clusterView.hasState() {
-		return fmt.Errorf("it has already agreed to bootstrap a cluster with %v; to join another cluster, empty its data directory",
+		return fmt.Errorf("it has already agreed to bootstrap a cluster with %v; to join another cluster, move its data directory aside",
 			voters)
 	}
 

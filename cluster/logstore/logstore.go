@@ -152,7 +152,7 @@ func KindIn(dir string) (kind string, err error) {
 		return "", err
 	case bolt && wal:
 		return "", fmt.Errorf("%s contains two logs, %s and %s; one is outdated or belongs to another node, so move it away. "+
-			"If you do not know which, empty the directory and let the node join again under a new id", dir, BoltFile, WALDir)
+			"If you do not know which, move the directory aside and let the node join again under a new id", dir, BoltFile, WALDir)
 	case bolt:
 		return Bolt, nil
 	case wal:

@@ -268,7 +268,8 @@ func (w *Watch) stop(command any) error {
 	w.snapshots.restored.givenUp.Store(true)
 	if err := w.giveUp(); err != nil {
 		return fmt.Errorf("a restore failed, and this node cannot remove its state: %w; "+
-			"empty this node's data directory and let it join again under a new node id", err)
+			"move this node's data directory aside and keep it, because it may have the newest data; "+
+			"then let the node join again under a new node id", err)
 	}
 	return ErrOvertaken
 }
