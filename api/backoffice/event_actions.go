@@ -96,7 +96,7 @@ func askToReplay(ctx context.Context, v *visit) (page, error) {
 	l := eventList{query: v.r.URL.Query()}
 	q := question{Back: v.Path("events") + l.with()}
 	if replay.ToDestination != "" {
-		q.Title, q.Text, q.Verb = askReplayTo(found, &replay)
+		q.Title, q.Text, q.Verb = v.askReplayTo(found, &replay)
 		return q, nil
 	}
 	kind := strings.ToLower(cmp.Or(eventStates[replay.Status].Word, "failed"))

@@ -53,7 +53,7 @@ func (l *eventList) destinationsOf(sources []types.Source) (names []string) {
 
 // askReplayTo returns the texts that ask the visitor to confirm a replay to one destination. The parameter found is the
 // outcome of a dry run of that replay.
-func askReplayTo(found *types.ReplayedEvents, replay *types.EventReplay) (title, text, verb string) {
+func (v *visit) askReplayTo(found *types.ReplayedEvents, replay *types.EventReplay) (title, text, verb string) {
 	switch {
 	case replay.Cursor != "":
 		verb = "Replay the remaining events"
@@ -72,7 +72,8 @@ func askReplayTo(found *types.ReplayedEvents, replay *types.EventReplay) (title,
 	}
 
 	if found.More {
-		return title, text + " There are too many to count here; syllecta events replay --dry-run counts all.", verb
+		dryRun := v.withTenant("syllecta events replay --dry-run")
+		return title, text + " There are too many to count here; " + dryRun + " counts all.", verb
 	}
 	// With MissingOnly, the visitor asks only for the webhooks that the destination lacks. WithoutPayload also counts
 	// webhooks that the destination already has, so that number would mislead.
@@ -160,7 +161,7 @@ func askToIgnoreAll(ctx context.Context, v *visit) (page, error) {
 			"You can replay them as long as their payloads are stored."
 	}
 	if found.More {
-		q.Text += " Only the newest matches are included. To ignore all of them, run syllecta events ignore."
+		q.Text += " Only the newest matches are included. To ignore all of them, run " + v.withTenant("syllecta events ignore") + "."
 	}
 	return q, nil
 }

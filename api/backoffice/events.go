@@ -565,6 +565,7 @@ type openEvent struct {
 	Others        []eventRow // the same webhook at other destinations
 	Lines         []jsonLine // the formatted payload
 	Cut           bool       // set if Lines has only the start of the payload
+	ShowCommand   string     // prints the whole payload
 	Occurred      string
 	KeptUntil     string
 	HeaderNames   []string
@@ -634,6 +635,7 @@ func (v *visit) openEvent(ctx context.Context, id string) (*openEvent, error) {
 		o.ShowsHeaders = true
 	}
 	o.Lines, o.Cut = linesOf(e.Payload)
+	o.ShowCommand = v.withTenant("syllecta events show " + e.EventID)
 	return o, nil
 }
 

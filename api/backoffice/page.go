@@ -505,6 +505,14 @@ type question struct {
 	Inputs []input
 }
 
+// withTenant completes a suggested command. It adds --tenant only for the admin, because an API key cannot be combined with that flag.
+func (v *visit) withTenant(command string) string {
+	if v.Who.Tenant != nil {
+		return command
+	}
+	return command + " --tenant " + v.Tenant.Slug
+}
+
 // Path returns the address of a page of the tenant, such as that of "events".
 func (v *visit) Path(parts ...string) string {
 	return strings.Join(append([]string{root, "t", v.Tenant.Slug}, parts...), "/")

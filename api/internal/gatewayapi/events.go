@@ -238,8 +238,8 @@ func (req *request) showPayload(
 	if webhook.IsOversize(plain) {
 		out.LargePayloadBytes = int64(webhook.DecodedSize(plain))
 		if !how.Large {
-			out.PayloadError = fmt.Sprintf("the payload is %.1f MiB; request it with large=true, or with syllecta events show --large",
-				float64(out.LargePayloadBytes)/(1<<20))
+			out.PayloadError = fmt.Sprintf("the payload is %.1f MiB; request it with large=true, or with %s",
+				float64(out.LargePayloadBytes)/(1<<20), req.withTenant(t, "syllecta events show --large "+e.ID.String()))
 			return nil
 		}
 	}

@@ -40,12 +40,13 @@ func whyNotForgotten(e *fsm.Event, dir *fsm.Directory) string {
 }
 
 // resendHint tells the user how an event whose payload is gone can still reach its destination.
-func resendHint(e *fsm.Event, dir *fsm.Directory) string {
+func (req *request) resendHint(t *fsm.Tenant, e *fsm.Event, dir *fsm.Directory) string {
 	switch {
 	case e.Unmatched():
 		return "; have the provider send it again"
 	case dir.HasLevel(fsm.Level6):
-		return "; forget the event (syllecta events forget " + e.ID.String() + "), and have the provider send it again"
+		forget := req.withTenant(t, "syllecta events forget "+e.ID.String())
+		return "; forget the event (" + forget + "), and have the provider send it again"
 	default:
 		return ""
 	}

@@ -93,7 +93,12 @@ func TestForgetEvent(t *testing.T) {
 	refused("/forget", "still waiting for delivery")
 	id, _ := fsm.ParseEventID(first)
 	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: id, Number: 1, Result: fsm.DeliverySucceeded, SetPayload: true})
-	refused("/replay", "syllecta events forget "+first)
+	refused("/replay", "syllecta events forget "+first+")")
+	slug := g.Node.Directory().Tenant(1).Slug
+	toAdmin := apitest.Call(t, g.Server, "POST", "/v1/admin/tenants/"+slug+"/events/"+first+"/replay", "", apitest.AsAdmin)
+	if want := "syllecta events forget " + first + " --tenant " + slug; !strings.Contains(toAdmin.Body.String(), want) {
+		t.Errorf("the admin got %s, want the advice %q", toAdmin.Body, want)
+	}
 	apitest.Ask[types.ChangedEvents](t, g, "POST", "/v1/events/"+first+"/forget", "")
 	if !newest().Forgotten {
 		t.Error("the event does not show that it was forgotten")

@@ -155,5 +155,13 @@ func (a *API) Wrap(req *pipeline.Request) *request { return a.request(req) }
 
 func (a *API) request(req *pipeline.Request) *request { return &request{Request: req, api: a} }
 
+// withTenant completes a suggested command. It adds --tenant only for the admin, because an API key cannot be combined with that flag.
+func (req *request) withTenant(t *fsm.Tenant, command string) string {
+	if req.Role() == pipeline.RoleTenant {
+		return command
+	}
+	return command + " --tenant " + t.Slug
+}
+
 // Node returns the attached node. Unlike the pipeline's Node, it has all methods that this package needs.
 func (req *request) Node() Node { return *req.api.node.Load() }

@@ -53,7 +53,7 @@ func replayEvent(ctx context.Context, req *request, _ struct{}) (*types.ChangedE
 		if e.Unmatched() && cmd.Filters != req.filterVersionOf(t.ID) {
 			return "a filter changed during the request; try again"
 		}
-		return whyNotReplayed(e, req.Node().Directory(), cmd.Refused[e.ID])
+		return req.whyNotReplayed(t, e, cmd.Refused[e.ID])
 	})
 	if err != nil {
 		return nil, err
@@ -78,7 +78,8 @@ func (req *request) filterVersionOf(tenant fsm.TenantID) uint64 {
 
 // whyNotReplayed explains why the replay of an event has changed nothing. The parameter refused lists the filters that
 // refuse the event.
-func whyNotReplayed(e *fsm.Event, dir *fsm.Directory, refused []fsm.FilterID) string {
+func (req *request) whyNotReplayed(t *fsm.Tenant, e *fsm.Event, refused []fsm.FilterID) string {
+	dir := req.Node().Directory()
 	switch {
 	case e.Erased():
 		return "the event was erased, so it cannot be delivered again"
@@ -97,7 +98,7 @@ func whyNotReplayed(e *fsm.Event, dir *fsm.Directory, refused []fsm.FilterID) st
 		return "the event is held until its source is enabled"
 	case !hasPayload(e):
 		return "the event's payload is no longer stored, so it cannot be delivered again" +
-			payloadPolicyHint(e, dir) + resendHint(e, dir)
+			payloadPolicyHint(e, dir) + req.resendHint(t, e, dir)
 	case !hasTaker(e, dir, nil):
 		return "no destination matches the event's type; first configure one with a callbackUrl and matching eventTypes"
 	case !hasTaker(e, dir, refused):

@@ -202,7 +202,7 @@ func (req *request) compareSetup(t *fsm.Tenant, s *sourceSetup) *problem.Problem
 	if p != nil {
 		return p
 	}
-	if p := req.compareSecrets(s); p != nil {
+	if p := req.compareSecrets(t, s); p != nil {
 		return p
 	}
 	if p := req.compareHeaders(s, key); p != nil {
@@ -307,7 +307,7 @@ func containsSecret(secrets []string, secret string) bool {
 }
 
 // compareSecrets records which of the provider's secrets in the request are new, and which stored secrets the request lacks.
-func (req *request) compareSecrets(s *sourceSetup) (p *problem.Problem) {
+func (req *request) compareSecrets(t *fsm.Tenant, s *sourceSetup) (p *problem.Problem) {
 	var stored []string
 	if len(s.in.Secrets) > 0 && len(s.before.Secrets) > 0 {
 		stored, p = req.openSecrets(s.before)
@@ -336,13 +336,13 @@ func (req *request) compareSecrets(s *sourceSetup) (p *problem.Problem) {
 			"secrets, together with the source's existing ones, would exceed the limit of %d; remove one first", fsm.MaxSourceSecrets)
 	}
 
-	s.noteExtraSecrets(stored)
+	s.noteExtraSecrets(t, stored)
 	return nil
 }
 
 // noteExtraSecrets records the stored secrets that the request lacks. The parameter stored holds the decrypted
 // s.before.Secrets. It may be nil if the request has no secrets.
-func (s *sourceSetup) noteExtraSecrets(stored []string) {
+func (s *sourceSetup) noteExtraSecrets(t *fsm.Tenant, stored []string) {
 	requestHasSecrets := len(s.in.Secrets) > 0
 	for i, secret := range s.before.Secrets {
 		if requestHasSecrets && containsSecret(s.in.Secrets, stored[i]) {
@@ -350,7 +350,8 @@ func (s *sourceSetup) noteExtraSecrets(stored []string) {
 		}
 		s.extras = append(s.extras, types.SetupExtra{Kind: "secret", ID: secret.PublicID})
 		if requestHasSecrets {
-			s.notes = append(s.notes, "the source also accepts the secret "+secret.PublicID+"; remove it with: syllecta source secret remove")
+			remove := "syllecta source secret remove " + s.name + " " + secret.PublicID + " --tenant " + t.Slug
+			s.notes = append(s.notes, "the source also accepts the secret "+secret.PublicID+"; remove it with: "+remove)
 		}
 	}
 }

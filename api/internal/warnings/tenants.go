@@ -189,11 +189,11 @@ func (v *tenantView) failureOf(s *fsm.Source) (w types.Warning, fails bool) {
 // disabled returns the warning about a destination that the cluster has disabled, as it does after a 410 Gone.
 func (v *tenantView) disabled(s *fsm.Source, queued int64) types.Warning {
 	w := v.ofDestination(s, types.TimeOf(s.DisabledAtMs), queued, "was disabled, because "+s.DisabledReason)
-	enable := "source enable " + w.Target
+	enable := v.command("source enable " + w.Target)
 	if w.Destination != "" {
-		enable = "source destination enable " + w.Target + " " + w.Destination
+		enable = v.command("source destination enable " + w.Target + " " + w.Destination)
 	}
-	w.Action += "\n" + v.command(enable)
+	w.Action += "\n" + enable
 	return w
 }
 

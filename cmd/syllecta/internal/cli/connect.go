@@ -26,10 +26,11 @@ type AdminFlags struct {
 	// Term is where the verbs read and write.
 	Term *Terminal
 
-	servers   []string
-	tokenFile string
-	caFile    string
-	tenant    string // the slug that --tenant names, in command groups that have that flag
+	servers    []string
+	tokenFile  string
+	caFile     string
+	tenant     string // the slug that --tenant names, in command groups that have that flag
+	apiKeyFile string // the value of --api-key-file, in the same groups
 
 	// keyForTenant is set if the verb uses the API key in place of the admin token, because --tenant is missing.
 	keyForTenant bool

@@ -13,8 +13,7 @@ import (
 // TenantFlags are the flags of verbs that accept the admin token or a tenant's API key.
 type TenantFlags struct {
 	AdminFlags
-	apiKeyFile string
-	flags      *pflag.FlagSet
+	flags *pflag.FlagSet
 }
 
 var errNoCredentials = errors.New("no admin token and no API key: specify --admin-token-file or --api-key-file, " +

@@ -61,15 +61,20 @@ func (f *AdminFlags) WithHint(err error) error {
 	return fmt.Errorf("%w; %s", err, step)
 }
 
-// ListCommand returns the group's list command, with --tenant if the user has named a tenant.
+// ListCommand returns the group's list command, for the tenant that the user has selected.
 func (f *AdminFlags) ListCommand() string { return f.WithTenant(f.list) }
 
-// WithTenant returns a suggested command, with --tenant if the user has named a tenant.
+// WithTenant returns a suggested command, with the flag by which the user has selected the tenant. Without that flag, the
+// command would act on the tenant of SYLLECTA_API_KEY.
 func (f *AdminFlags) WithTenant(command string) string {
-	if f.tenant == "" {
+	switch {
+	case f.tenant != "":
+		return command + " --tenant " + ShellWord(f.tenant)
+	case f.apiKeyFile != "":
+		return command + " --api-key-file " + ShellWord(f.apiKeyFile)
+	default:
 		return command
 	}
-	return command + " --tenant " + f.tenant
 }
 
 // ConnectionStep returns advice for a failed connection. The advice depends on the stage that failed: DNS, TCP or TLS.

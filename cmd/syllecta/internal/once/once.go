@@ -66,9 +66,8 @@ type Call struct {
 	KeepFailures, AtMostOnce bool
 	ReleaseExitCodes         []int // nil if the flag is not given
 
-	// QuotedRecord is the scope and the key, quoted as two shell arguments. Error messages use it in the commands that they
-	// suggest.
-	QuotedRecord   string
+	// Remedy lists the commands that an error suggests if the outcome of an earlier call is unknown.
+	Remedy         string
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 }
@@ -143,8 +142,7 @@ func (call *Call) claimAndHold(ctx context.Context, c *client.Client, owners, co
 	case errors.Is(err, client.ErrUnavailable):
 		return exitTryAgain, fmt.Errorf("the command was not run: %w", err)
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		return 0, fmt.Errorf("the command was not run: %w with: syllecta record complete %[2]s, or: syllecta record delete %[2]s",
-			err, call.QuotedRecord)
+		return 0, fmt.Errorf("the command was not run: %w with: %s", err, call.Remedy)
 	case err != nil:
 		return 0, fmt.Errorf("the command was not run: %w", err)
 	case claim.Record != nil:

@@ -108,8 +108,8 @@ func (r *replayFlags) replayOneTo(ctx context.Context, c *client.Client, id stri
 		return r.WithHint(err)
 	case sum.Matched+sum.PassedOver == 0:
 		return cli.Fail(cli.ExitNotFound, fmt.Errorf(
-			"the source of %s has no webhook with the id %q; list its webhooks with: syllecta events list",
-			cli.Shorten(r.toDestination), cli.Shorten(id)))
+			"the source of %s has no webhook with the id %q; list its webhooks with: %s",
+			cli.Shorten(r.toDestination), cli.Shorten(id), r.WithTenant("syllecta events list")))
 	}
 	return r.printReplayed(sum)
 }

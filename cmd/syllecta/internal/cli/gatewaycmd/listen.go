@@ -82,7 +82,8 @@ none is connected, attempts fail as if the connection had been refused.`,
 		}
 		isLasting := cmd.Flags().Changed("destination")
 		if isLasting && (cmd.Flags().Changed("event-types") || cmd.Flags().Changed(resignFlag)) {
-			return cli.UsageErrorf("--destination has its own settings; change them with: syllecta source destination update")
+			return cli.UsageErrorf("--destination has its own settings; change them with: %s",
+				f.WithTenant("syllecta source destination update "+cli.ShellWord(args[0])+" "+cli.ShellWord(destination)))
 		}
 		var given types.SourceSettings
 		if err := settings.read(t, cmd, &given); err != nil {
@@ -96,11 +97,12 @@ none is connected, attempts fail as if the connection had been refused.`,
 			ctx, stop := untilHangup(ctx)
 			defer stop()
 			l := &listener{term: t, api: c, destination: destination, service: service}
-			l.sourceArguments = sourceArguments(f, args[0])
+			l.quotedSource = cli.ShellWord(args[0])
+			l.withTenant = f.WithTenant
 			l.probe = func(ctx context.Context) nodeState { return probeNodes(ctx, f) }
 			l.patience = lostLeaderPatience
 			err := l.duringStart(ctx, func() (err error) {
-				l.sourceID, err = sourceID(ctx, c, args[0])
+				l.sourceID, err = sourceID(ctx, f, c, args[0])
 				return err
 			})
 			if err != nil {
@@ -146,14 +148,6 @@ func untilHangup(ctx context.Context) (_ context.Context, stop func()) {
 		stopHangups()
 		signal.Stop(brokenPipes)
 	}
-}
-
-// sourceArguments returns the arguments that name the source in a suggested command.
-func sourceArguments(f *cli.TenantFlags, source string) string {
-	if f.Tenant() == "" {
-		return cli.ShellWord(source)
-	}
-	return cli.ShellWord(source) + " --tenant " + cli.ShellWord(f.Tenant())
 }
 
 func serveLasting(ctx context.Context, l *listener) error {
@@ -222,7 +216,7 @@ func serveTemporary(ctx context.Context, l *listener, settings types.Destination
 		}
 	}
 	if !l.term.JSON {
-		l.note("send a test event with: syllecta source test " + l.sourceArguments +
+		l.note("send a test event with: " + l.withTenant("syllecta source test "+l.quotedSource) +
 			" --file event.json --destination " + l.destination)
 	}
 	return l.run(ctx)

@@ -153,7 +153,7 @@ func (l *listener) adviceFor(r *attemptResult) []string {
 	case http.StatusNotFound, http.StatusMethodNotAllowed:
 		return []string{"check that the path in --to is a route of your service that accepts POST"}
 	case http.StatusGone:
-		next := fmt.Sprintf("run: syllecta source destination enable %s %s", l.sourceArguments, l.destination)
+		next := "run: " + l.withTenant("syllecta source destination enable "+l.quotedSource) + " " + l.destination
 		if l.isTemporary() {
 			next = "restart syllecta listen"
 		}

@@ -35,8 +35,9 @@ type listener struct {
 	probe    func(context.Context) nodeState // checks the nodes while the listener starts
 	patience time.Duration                   // see lostLeaderPatience
 
-	sourceArguments string   // names the source in a suggested command
-	signatureAdvice []string // says which secret verifies which header; empty for a permanent destination
+	quotedSource    string              // names the source in a suggested command
+	withTenant      func(string) string // completes a suggested command
+	signatureAdvice []string            // says which secret verifies which header; empty for a permanent destination
 	told            told
 
 	workers  *errgroup.Group

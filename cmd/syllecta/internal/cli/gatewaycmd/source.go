@@ -47,7 +47,7 @@ tenant, and needs the webhooks:read permission to view sources and webhooks:writ
 // passes it to the function `do`.
 func asSource(f *cli.TenantFlags, do func(ctx context.Context, c *client.Client, id string, args []string) error) cli.RunE {
 	return f.ForTenant(func(ctx context.Context, c *client.Client, args []string) error {
-		id, err := sourceID(ctx, c, args[0])
+		id, err := sourceID(ctx, f, c, args[0])
 		if err != nil {
 			return f.WithHint(err)
 		}
@@ -60,18 +60,18 @@ const sourceIDPrefix = "src_"
 
 // sourceID returns the id of the source that the user has named. The name is the id itself, PROVIDER for the provider's
 // default source, or PROVIDER/NAME.
-func sourceID(ctx context.Context, c *client.Client, named string) (string, error) {
+func sourceID(ctx context.Context, f *cli.TenantFlags, c *client.Client, named string) (string, error) {
 	if strings.HasPrefix(named, sourceIDPrefix) {
 		return named, nil
 	}
-	found, err := findSource(ctx, c, named)
+	found, err := findSource(ctx, f, c, named)
 	if err != nil {
 		return "", err
 	}
 	return found.ID, nil
 }
 
-func findSource(ctx context.Context, c *client.Client, named string) (*types.Source, error) {
+func findSource(ctx context.Context, f *cli.TenantFlags, c *client.Client, named string) (*types.Source, error) {
 	all, err := c.Sources(ctx, types.SourceQuery{})
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func findSource(ctx context.Context, c *client.Client, named string) (*types.Sou
 		}
 	}
 	return nil, cli.Fail(cli.ExitNotFound, fmt.Errorf(
-		"the tenant has no source %q; list its sources with: syllecta source list", cli.Shorten(named)))
+		"the tenant has no source %q; list its sources with: %s", cli.Shorten(named), f.WithTenant("syllecta source list")))
 }
 
 // providerName returns the API's name of a provider. The user may type the name or an alias, in upper or lower case.
@@ -167,8 +167,8 @@ func newSourceShow(f *cli.TenantFlags) *cobra.Command {
 		ValidArgsFunction: cli.CompleteFirst(completeSources(f)),
 		RunE: asSource(f, func(ctx context.Context, c *client.Client, id string, _ []string) error {
 			found, err := c.Source(ctx, id, types.SourceQuery{})
-			return reportSourceWith(f, found, err, func(t *cli.Terminal, x *types.Source) error {
-				return viewOf(ctx, f, c, listedSource{Source: *x}).printSource(t, x)
+			return reportSourceWith(f, found, err, func(f *cli.TenantFlags, x *types.Source) error {
+				return viewOf(ctx, f, c, listedSource{Source: *x}).printSource(f, x)
 			})
 		}),
 	}
@@ -224,8 +224,7 @@ it with: syllecta manual webhooks/other-senders.md`,
 		}
 		spec.Provider = providerName(args[0])
 		made, err := c.CreateSource(ctx, spec)
-		asText := func(t *cli.Terminal, x *types.Source) error { return printNewSource(t, x, f.WithTenant) }
-		if err := reportSourceWith(f, made, err, asText); err != nil {
+		if err := reportSourceWith(f, made, err, printNewSource); err != nil {
 			return err
 		}
 		// The notes follow the source, so that a terminal shows the next steps first.
@@ -235,7 +234,7 @@ it with: syllecta manual webhooks/other-senders.md`,
 		if f.Term.JSON {
 			return nil
 		}
-		adviseOnEqualContent(f.Term, made)
+		adviseOnEqualContent(f, made)
 		return printTrailingSecret(f.Term, made)
 	})
 	return cmd
@@ -243,11 +242,12 @@ it with: syllecta manual webhooks/other-senders.md`,
 
 // adviseOnEqualContent explains the deduplication of a new source that cannot tell a repeated notification from a retry.
 // Such a source loses events without any sign of a problem.
-func adviseOnEqualContent(t *cli.Terminal, x *types.Source) {
+func adviseOnEqualContent(f *cli.TenantFlags, x *types.Source) {
 	if x.DropsEqualContent() {
-		t.Note("this source drops a webhook as a duplicate if it has the same content as one from the last " +
+		f.Term.Note("this source drops a webhook as a duplicate if it has the same content as one from the last " +
 			types.Exactly(x.DedupeWindowSeconds) + "; if your sender posts the same content for different events, " +
-			"as Plaid, Dropbox and Mollie do, turn that off with: syllecta source update " + sourceTitle(x) + " --dedupe off")
+			"as Plaid, Dropbox and Mollie do, turn that off with: " +
+			f.WithTenant("syllecta source update "+sourceTitle(x)+" --dedupe off"))
 	}
 }
 

@@ -25,7 +25,7 @@ func TestCreateExplainsDeduplicationByContent(t *testing.T) {
 	t.Parallel()
 	const note = "note: this source drops a webhook as a duplicate if it has the same content as one from the last 7 days; " +
 		"if your sender posts the same content for different events, as Plaid, Dropbox and Mollie do, " +
-		"turn that off with: syllecta source update generic/plaid --dedupe off\n"
+		"turn that off with: syllecta source update generic/plaid --dedupe off --tenant shop\n"
 	for _, c := range []struct{ name, fields, args, want string }{
 		{"the defaults", `"provider":"generic","dedupe":"auto"`, "create generic", note},
 		{"JSON", `"provider":"generic","dedupe":"auto"`, "create generic --json", ""},
@@ -55,5 +55,14 @@ func TestShowNamesTheOptionToCheck(t *testing.T) {
 		if !strings.Contains(stdout, want) {
 			t.Errorf("got\n%s\nwant it to contain %q", stdout, want)
 		}
+	}
+}
+
+func TestAdviceKeepsTheAPIKeyFile(t *testing.T) {
+	t.Parallel()
+	keyFile := clitest.WriteFile(t, clitest.APIKey, 0o600)
+	_, errText, _ := program.Run(t, clitest.NewAdminAPI(t, sourceAnswers).Env(), "source", "show", "adyen", "--api-key-file", keyFile)
+	if want := "syllecta source list --api-key-file " + keyFile; !strings.Contains(errText, want) {
+		t.Errorf("standard error = %q, want the advice %q", errText, want)
 	}
 }

@@ -186,7 +186,7 @@ func newDestinationRoll(f *cli.TenantFlags) *cobra.Command {
 		return asDestination(f, func(ctx context.Context, c *client.Client, id, name string) error {
 			rolled, err := c.RollDestinationSecret(ctx, id, name, how)
 			if client.CodeOf(err) == cli.CodeOutcomeUnknown {
-				return unknownRoll(err, "source destination show "+args[0]+" "+name)
+				return unknownRoll(err, f.WithTenant("source destination show "+args[0]+" "+name))
 			}
 			return reportDestination(f, rolled, err)
 		})(cmd, args)
@@ -201,7 +201,9 @@ func completeDestinations(f *cli.TenantFlags) cobra.CompletionFunc {
 		if len(args) != 1 {
 			return cli.CompleteFirst(completeSources(f))(cmd, args, typed)
 		}
-		source := func(c *client.Client, ctx context.Context) (*types.Source, error) { return findSource(ctx, c, args[0]) }
+		source := func(c *client.Client, ctx context.Context) (*types.Source, error) {
+			return findSource(ctx, f, c, args[0])
+		}
 		return cli.CompleteWith(f.Client, source, func(found *types.Source) (offers []cobra.Completion) {
 			offers = append(offers, cli.Offer(fsm.DefaultDestination, found.CallbackURL))
 			// Destinations is empty, or begins with the default destination.

@@ -65,7 +65,7 @@ func reportDestination(f *cli.TenantFlags, d *types.Destination, err error) erro
 		basics := [][2]string{
 			{"destination", d.Name}, {"state", stateWithReason(x)}, {"url", urlText(x)}, {"event types", patternsText(x)},
 		}
-		lines := slices.Concat(basics, filterLines(x), attemptLines(x), timeLines(x), deliveryLines(&x.Delivery), roomLines(x.Room))
+		lines := slices.Concat(basics, filterLines(x), attemptLines(x), timeLines(x), deliveryLines(f, &x.Delivery), roomLines(x.Room))
 		for _, line := range lines {
 			w.AppendRow(cli.Row(line[0], line[1]))
 		}

@@ -19,7 +19,7 @@ func TestRefusingSourceInWords(t *testing.T) {
 	}}
 	var out bytes.Buffer
 	term := &cli.Terminal{Out: &out}
-	if err := printSource(term, &source); err != nil {
+	if err := printSource(cli.NewTenantFlags(term), &source); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{

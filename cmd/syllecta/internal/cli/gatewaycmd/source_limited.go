@@ -73,11 +73,12 @@ func (v sourceView) printSources(t *cli.Terminal, list []listedSource, allTenant
 	return t.PrintTable(w)
 }
 
-func (v sourceView) printSource(t *cli.Terminal, x *types.Source) error {
+func (v sourceView) printSource(f *cli.TenantFlags, x *types.Source) error {
+	t := f.Term
 	defer t.Note(v.note())
 	switch v {
 	case readerView:
-		return printSourceWith(t, x, func(*types.SourceSecret) string { return "hidden" })
+		return printSourceWith(f, x, func(*types.SourceSecret) string { return "hidden" })
 	case listenerView:
 		w := t.NewTable("FIELD", "VALUE")
 		basics := [][2]string{{"id", x.ID}, {"source", sourceTitle(x)}, {"state", sourceState(x)}, {"delivers", deliveredForm(x)}}
@@ -86,6 +87,6 @@ func (v sourceView) printSource(t *cli.Terminal, x *types.Source) error {
 		}
 		return printWithSigning(t, w, x)
 	default:
-		return printSource(t, x)
+		return printSource(f, x)
 	}
 }

@@ -89,7 +89,7 @@ func reportSource(f *cli.TenantFlags, x *types.Source, err error) error {
 	return reportSourceWith(f, x, err, printSource)
 }
 
-func reportSourceWith(f *cli.TenantFlags, x *types.Source, err error, asText func(*cli.Terminal, *types.Source) error) error {
+func reportSourceWith(f *cli.TenantFlags, x *types.Source, err error, asText func(*cli.TenantFlags, *types.Source) error) error {
 	if err == nil {
 		warnOfClearedHeaders(f.Term, x.ClearedHeaders)
 		warnOfSecrets(f.Term, x.Secrets...)
@@ -99,27 +99,27 @@ func reportSourceWith(f *cli.TenantFlags, x *types.Source, err error, asText fun
 		if x.IngressURL == "" && x.IngressPath != "" {
 			x.IngressURL = strings.TrimSuffix(f.Addresses()[0], "/") + x.IngressPath
 		}
-		return asText(f.Term, x)
+		return asText(f, x)
 	})
 }
 
-func printSource(t *cli.Terminal, x *types.Source) error {
-	if err := printSteps(t, leadingSecretStep(t, x)); err != nil {
+func printSource(f *cli.TenantFlags, x *types.Source) error {
+	if err := printSteps(f.Term, leadingSecretStep(f.Term, x)); err != nil {
 		return err
 	}
-	if err := printSourceWith(t, x, endingOf); err != nil {
+	if err := printSourceWith(f, x, endingOf); err != nil {
 		return err
 	}
-	return printTrailingSecret(t, x)
+	return printTrailingSecret(f.Term, x)
 }
 
-func printSourceWith(t *cli.Terminal, x *types.Source, describeSecret func(*types.SourceSecret) string) error {
+func printSourceWith(f *cli.TenantFlags, x *types.Source, describeSecret func(*types.SourceSecret) string) error {
 	options, err := json.Marshal(x.Options)
 	if err != nil {
 		return err
 	}
 
-	w := t.NewTable("FIELD", "VALUE")
+	w := f.Term.NewTable("FIELD", "VALUE")
 	lines := [][2]string{
 		{"id", x.ID}, {"source", sourceTitle(x)}, {"state", stateWithReason(x)}, {"webhooks come in at", x.IngressURL},
 	}
@@ -134,15 +134,15 @@ func printSourceWith(t *cli.Terminal, x *types.Source, describeSecret func(*type
 	}
 	if len(x.Destinations) > 0 {
 		// Omit the source's delivery settings and state, because they describe only the first destination.
-		lines = slices.Concat(lines, shared, timeLines(x), intakeLines(x))
+		lines = slices.Concat(lines, shared, timeLines(x), intakeLines(f, x))
 	} else {
 		lines = append(lines, [2]string{"destination", urlText(x)})
 		if len(x.EventTypes) > 0 {
 			lines = append(lines, [2]string{"event types", patternsText(x)})
 		}
 		lines = append(lines, filterLines(x)...)
-		lines = slices.Concat(lines, shared, attemptLines(x), timeLines(x), intakeLines(x),
-			deliveryLines(&x.Delivery), roomLines(x.Room))
+		lines = slices.Concat(lines, shared, attemptLines(x), timeLines(x), intakeLines(f, x),
+			deliveryLines(f, &x.Delivery), roomLines(x.Room))
 	}
 	for _, line := range lines {
 		w.AppendRow(cli.Row(line[0], line[1]))
@@ -154,7 +154,7 @@ func printSourceWith(t *cli.Terminal, x *types.Source, describeSecret func(*type
 	if len(x.Secrets) == 0 {
 		w.AppendRow(cli.Row("secrets", "none"))
 	}
-	return printWithSigning(t, w, x)
+	return printWithSigning(f.Term, w, x)
 }
 
 // attemptLines returns the settings of a destination's attempts.
@@ -221,7 +221,7 @@ func describeDelivery(d *types.SourceDelivery) (words string, colour text.Color)
 }
 
 // intakeLines returns table rows about the webhooks that the source has accepted and refused, with warnings and next steps.
-func intakeLines(x *types.Source) (lines [][2]string) {
+func intakeLines(f *cli.TenantFlags, x *types.Source) (lines [][2]string) {
 	in := &x.Intake
 	if !in.LastAcceptedAt.IsZero() {
 		lines = append(lines, [2]string{"last webhook accepted", in.LastAcceptedAt.String()})
@@ -242,10 +242,12 @@ func intakeLines(x *types.Source) (lines [][2]string) {
 	if n := in.AwaitingReplay; n > 0 {
 		lines = append(lines,
 			[2]string{"kept for replay", cli.Count(n, "event") + " that reached no destination"},
-			[2]string{"", "events list --status ignored --provider " + x.Provider + " --source " + x.Name})
+			[2]string{"", f.WithTenant("events list --status ignored --provider " + x.Provider + " --source " + x.Name)})
 	}
 	if in.DedupeWarning != "" {
-		lines = append(lines, [2]string{"warning", in.DedupeWarning}, [2]string{"", "source update " + sourceTitle(x) + " --dedupe auto"})
+		lines = append(lines,
+			[2]string{"warning", in.DedupeWarning},
+			[2]string{"", f.WithTenant("source update " + sourceTitle(x) + " --dedupe auto")})
 	}
 	if v := in.MixedVersions; len(v) == 2 {
 		lines = append(lines,
@@ -255,7 +257,7 @@ func intakeLines(x *types.Source) (lines [][2]string) {
 	if n := in.PayloadMismatches; n > 0 {
 		lines = append(lines,
 			[2]string{"mismatched duplicates", "for " + cli.Count(n, "event") + "; some providers change a field in each retry"},
-			[2]string{"", "events list --status payload_mismatch --provider " + x.Provider + " --source " + x.Name})
+			[2]string{"", f.WithTenant("events list --status payload_mismatch --provider " + x.Provider + " --source " + x.Name)})
 	}
 	return lines
 }
@@ -282,12 +284,12 @@ func roomLines(r *types.SourceRoom) [][2]string {
 }
 
 // deliveryLines returns table rows with the detailed state of a destination's deliveries.
-func deliveryLines(d *types.SourceDelivery) [][2]string {
+func deliveryLines(f *cli.TenantFlags, d *types.SourceDelivery) [][2]string {
 	lines := [][2]string{{"breaker", d.Breaker}}
 	if !d.PausedUntil.IsZero() {
 		lines = append(lines,
 			[2]string{"paused until", d.PausedUntil.String() + ", by " + d.PausedBy},
-			[2]string{"", "to resume now, run: events replay --status queued"})
+			[2]string{"", "to resume now, run: " + f.WithTenant("events replay --status queued")})
 	}
 	if !d.FailingSince.IsZero() {
 		lines = append(lines, [2]string{"nothing delivered since", d.FailingSince.String()})

@@ -37,7 +37,7 @@ func newSourceRoll(f *cli.TenantFlags) *cobra.Command {
 		return asSource(f, func(ctx context.Context, c *client.Client, id string, args []string) error {
 			rolled, err := c.RollSigningSecret(ctx, id, how)
 			if client.CodeOf(err) == cli.CodeOutcomeUnknown {
-				return unknownRoll(err, "source show "+args[0])
+				return unknownRoll(err, f.WithTenant("source show "+args[0]))
 			}
 			return reportSource(f, rolled, err)
 		})(cmd, args)
@@ -228,7 +228,9 @@ func completeSourceSecrets(f *cli.TenantFlags) cobra.CompletionFunc {
 		if len(args) != 1 {
 			return cli.CompleteFirst(completeSources(f))(cmd, args, typed)
 		}
-		source := func(c *client.Client, ctx context.Context) (*types.Source, error) { return findSource(ctx, c, args[0]) }
+		source := func(c *client.Client, ctx context.Context) (*types.Source, error) {
+			return findSource(ctx, f, c, args[0])
+		}
 		return cli.CompleteWith(f.Client, source, func(found *types.Source) (offers []cobra.Completion) {
 			for i := range found.Secrets {
 				offers = append(offers, cli.Offer(found.Secrets[i].ID, endingOf(&found.Secrets[i])))

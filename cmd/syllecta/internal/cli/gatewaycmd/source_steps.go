@@ -37,13 +37,14 @@ func printSteps(t *cli.Terminal, steps ...step) error {
 	return t.PrintText(text.String())
 }
 
-// printNewSource prints the steps that put a new source to work, and then the source. withTenant completes a suggested command.
-func printNewSource(t *cli.Terminal, x *types.Source, withTenant func(command string) string) error {
-	err := printSteps(t, registerStep(x), leadingSecretStep(t, x), providerSecretStep(x, withTenant), destinationStep(x, withTenant))
+// printNewSource prints the steps that put a new source to work, and then the source.
+func printNewSource(f *cli.TenantFlags, x *types.Source) error {
+	err := printSteps(f.Term, registerStep(x), leadingSecretStep(f.Term, x),
+		providerSecretStep(x, f.WithTenant), destinationStep(x, f.WithTenant))
 	if err != nil {
 		return err
 	}
-	return printSourceWith(t, x, endingOf)
+	return printSourceWith(f, x, endingOf)
 }
 
 func registerStep(x *types.Source) step {

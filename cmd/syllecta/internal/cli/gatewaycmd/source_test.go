@@ -148,7 +148,7 @@ func TestSourceVerbs(t *testing.T) {
 		{"source show stripe/default --tenant shop --json", []string{listShop, "GET " + stripe}, stripeSource + "\n", "", cli.ExitOK},
 		{"source show github/ci --tenant shop", []string{listShop, "GET " + shopSources + "/src_2"}, githubMembers, "", cli.ExitOK},
 		{"source show github --tenant shop", []string{listShop}, "",
-			`the tenant has no source "github"; list its sources with: syllecta source list`, cli.ExitNotFound},
+			`the tenant has no source "github"; list its sources with: syllecta source list --tenant shop`, cli.ExitNotFound},
 		{"source show src_9/x --tenant shop", []string{"GET " + shopSources + "/src_9%2Fx"}, "",
 			"no such thing (not_found); list the sources with: syllecta source list --tenant shop", cli.ExitNotFound},
 
@@ -237,7 +237,7 @@ func TestSourceVerbs(t *testing.T) {
 		{"source roll-signing-secret src_2 --tenant shop", []string{"POST " + shopSources + "/src_2/signing-secret {}"}, "",
 			"it cannot be (limit_reached)", cli.ExitConflict},
 		{"source roll-signing-secret src_3 --tenant shop", []string{"POST " + shopSources + "/src_3/signing-secret {}"}, "",
-			"it cannot be (outcome_unknown); check whether the secret was rotated with: syllecta source show src_3; if so, the new secret is " +
+			"it cannot be (outcome_unknown); check whether the secret was rotated with: syllecta source show src_3 --tenant shop; if so, the new secret is " +
 				"lost: roll again with --overlap 0s", cli.ExitUnreachable},
 		{"source show src_3 --tenant shop", []string{"GET " + shopSources + "/src_3"}, stripeMembers + rollingLine, "", cli.ExitOK},
 	} {
@@ -360,7 +360,7 @@ func TestDeliveriesInWords(t *testing.T) {
 			t.Errorf("%+v: %q, %v", c.delivery, words, colour)
 		}
 		shown := ""
-		for _, line := range deliveryLines(&c.delivery) {
+		for _, line := range deliveryLines(cli.NewTenantFlags(nil), &c.delivery) {
 			if line[0] == "last attempt" {
 				shown = line[1]
 			}

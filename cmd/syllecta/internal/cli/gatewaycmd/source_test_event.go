@@ -82,11 +82,8 @@ func sendEmptyTest(f *cli.TenantFlags) cli.RunE {
 }
 
 func sayAccepted(f *cli.TenantFlags, sent *types.TestEvent) error {
-	show := sent.EventID
-	if f.Tenant() != "" {
-		show += " --tenant " + f.Tenant()
-	}
-	return f.Term.Say("the test event was accepted; see its attempts with: syllecta events show %s", show)
+	show := f.WithTenant("syllecta events show " + sent.EventID)
+	return f.Term.Say("the test event was accepted; see its attempts with: %s", show)
 }
 
 // readTestPayload reads the value of --file. It undoes the byte order mark or the UTF-16 of an editor, which no provider sends.

@@ -120,6 +120,14 @@ func (f *onceFlags) parseReleaseExitCodes() error {
 	return nil
 }
 
+// withTenant returns a suggested command that uses the same API key as this call, and so acts on the same tenant.
+func (f *onceFlags) withTenant(command string) string {
+	if f.apiKeyFile == "" {
+		return command
+	}
+	return command + " --api-key-file " + cli.ShellWord(f.apiKeyFile)
+}
+
 // once runs the command under its lock, and returns the exit code for this process.
 func (f *onceFlags) once(ctx context.Context, command []string) (int, error) {
 	call := f.call
@@ -133,6 +141,7 @@ func (f *onceFlags) once(ctx context.Context, command []string) (int, error) {
 	call.Stdin = f.Term.In
 	call.Stdout = f.Term.Out
 	call.Stderr = f.Term.Err
-	call.QuotedRecord = cli.ShellWord(call.Scope) + " " + cli.ShellWord(call.Key)
+	record := cli.ShellWord(call.Scope) + " " + cli.ShellWord(call.Key)
+	call.Remedy = f.withTenant("syllecta record complete "+record) + ", or: " + f.withTenant("syllecta record delete "+record)
 	return call.Run(ctx, c, command)
 }

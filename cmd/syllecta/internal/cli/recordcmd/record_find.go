@@ -53,7 +53,8 @@ middleware. To search such a scope, specify it with --scope.`,
 				return f.WithHint(err)
 			}
 			if more {
-				fmt.Fprintf(&notes, "note: there may be more matches; list them all with: syllecta record list --state any --%s %q\n", search.flag, key)
+				list := f.WithTenant(fmt.Sprintf("syllecta record list --state any --%s %q", search.flag, key))
+				fmt.Fprintf(&notes, "note: there may be more matches; list them all with: %s\n", list)
 			}
 		}
 		if len(all.Records)+len(all.Completed) == 0 {

@@ -75,7 +75,7 @@ default, and continues until it has found --limit matches.`,
 			foundNothing := len(page.Records) == 0 && page.Cursor == "" && query.Cursor == ""
 			if foundNothing && !cmd.Flags().Changed("state") {
 				f.Term.Note("only lapsed locks were searched, and none was found; to include active locks and saved results, run: " +
-					f.WithTenant(listInAnyState(cmd)))
+					f.WithTenant("syllecta record list --state any"+selectingFlags(cmd)))
 			}
 			return nil
 		})
@@ -83,10 +83,10 @@ default, and continues until it has found --limit matches.`,
 	return cmd
 }
 
-// listInAnyState returns the command that lists the records which cmd selects, in any state.
-func listInAnyState(cmd *cobra.Command) string {
-	line := "syllecta record list --state any"
-	for _, name := range []string{"scope", "prefix", "key", "idempotency-key", "api-key-file"} {
+// selectingFlags returns the flags by which cmd selects scopes and keys, each after a space.
+func selectingFlags(cmd *cobra.Command) string {
+	line := ""
+	for _, name := range []string{"scope", "prefix", "key", "idempotency-key"} {
 		if value := cmd.Flag(name).Value.String(); value != "" {
 			line += " --" + name + " " + cli.ShellWord(value)
 		}

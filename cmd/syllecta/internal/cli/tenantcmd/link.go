@@ -59,7 +59,7 @@ that were created during the session remain valid.`,
 			// The user may have pasted the link's URL instead of its id. The URL is a secret, and must not be sent as the
 			// id, because the audit log would keep it.
 			if !strings.HasPrefix(id, "lnk_") {
-				return cli.UsageErrorf("a link ID must start with lnk_; find the ID with: syllecta link list")
+				return cli.UsageErrorf("a link ID must start with lnk_; find the ID with: %s", f.WithTenant("syllecta link list"))
 			}
 			list, err := c.SignInLinks(ctx, types.SignInLinkQuery{Tenant: f.Tenant()})
 			if err != nil {
