@@ -157,3 +157,12 @@ func TestRunningSearchAsksForASignIn(t *testing.T) {
 	w := b.Send("GET", apitest.DemoPage+"/search?q=a&in=payloads&cursor=s.2", nil, "Syllecta-Poll: payloads", "HX-Request: true")
 	b.Want(w, 403, `id="signed-out"`)
 }
+
+func TestInvalidCursorNamesTheFieldOfTheList(t *testing.T) {
+	t.Parallel()
+	n := apitest.NewSearchedNode(t)
+	w := apitest.Call(t, n.Server, "GET", "/v1/records?state=any&cursor=1", "", apitest.AsTenant(n.Key))
+	if want := "use the cursor of a list"; !strings.Contains(w.Body.String(), want) {
+		t.Errorf("got %s, want the advice %q", w.Body, want)
+	}
+}

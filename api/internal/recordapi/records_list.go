@@ -75,7 +75,7 @@ func (req *request) anyPage(ctx context.Context, in types.LockQuery, filter fsm.
 	first := in.Cursor == ""
 	ofLocks, ofCompleted, joined := strings.Cut(in.Cursor, cursorJoint)
 	if !first && !joined {
-		return nil, problem.InvalidField.New("cursor is invalid; use the nextCursor of a list with state=any")
+		return nil, problem.InvalidField.New("cursor is invalid; use the cursor of a list with state=any")
 	}
 	list = new(types.LockList)
 	completed := new(types.LockList)
