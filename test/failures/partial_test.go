@@ -69,25 +69,55 @@ func TestTransferFromBrokenLeader(t *testing.T) {
 			s := newService(t, fault)
 			stopLoad := s.keepLeaderBusy()
 			defer stopLoad()
-			leader := s.c.Leader()
+			leader := s.breakLeaderThatKeepsLeading()
 			healthy := without(s.c.Nodes, leader)
-			s.breakNodes(leader)
-			// The command comes before a leader with a slow disk would transfer its leadership by itself.
-			time.Sleep(time.Second)
 
 			began := time.Now()
-			leadsBefore := s.c.CurrentLeader() == leader
 			output, err := harness.Command(t.Context(), healthy[0], "cluster", "transfer", healthy[0].Name)
 			if err != nil {
 				t.Fatalf("cluster transfer: got %v, want success:\n%s", err, output)
 			}
-			t.Logf("the transfer took %v; the broken node still led before it: %t", time.Since(began).Round(time.Millisecond), leadsBefore)
+			t.Logf("the transfer took %v", time.Since(began).Round(time.Millisecond))
 			stopLoad()
 			s.awaitOtherLeader(leader)
 			s.wantService(healthy, 2*time.Second)
 			s.healAndVerify()
 		})
 	}
+}
+
+// breakLeaderThatKeepsLeading returns a node that has been broken for a second and still leads. The fault or a busy machine
+// may cause an election first. It then heals the node, and tries again with the next leader.
+func (s *service) breakLeaderThatKeepsLeading() *harness.Node {
+	const attempts = 10
+	for range attempts {
+		leader := s.c.Leader()
+		s.breakNodes(leader)
+		// A leader with a slow disk waits longer than this before it transfers its leadership by itself.
+		time.Sleep(time.Second)
+		if s.othersFollow(leader) {
+			return leader
+		}
+		s.t.Logf("%s lost its leadership too early; trying again", leader.Name)
+		for _, heal := range s.heals {
+			heal()
+		}
+		s.heals = nil
+		s.awaitService(s.c.Nodes, time.Now().Add(testcluster.Patience))
+	}
+	s.t.Fatalf("the broken node lost its leadership in all %d attempts, want it to lead until the transfer", attempts)
+	return nil
+}
+
+// othersFollow reports whether all other nodes follow the leader. It does not ask the leader, which may be too slow to respond.
+func (s *service) othersFollow(leader *harness.Node) bool {
+	for _, n := range without(s.c.Nodes, leader) {
+		status, err := n.Status()
+		if err != nil || status.LeaderID != leader.Name {
+			return false
+		}
+	}
+	return true
 }
 
 // service is a cluster of three nodes under steady traffic, whose nodes are ready to get one kind of fault.
