@@ -7,10 +7,15 @@
 #
 # The Debian package is built on this host, which needs Go 1.26, and installed on the machines. It, the certificates and
 # the admin token are kept beside Vagrant's own files, in .vagrant/syllecta.
+#
+# The default boxes come from HashiCorp's registry, which was announced to close on 2026-12-31. To use another Debian box, set
+# DEBIAN_BOX to its name, or DEBIAN_BOX_URL to its URL. See docs/tasks/install.md.
 
+require "digest"
 require "fileutils"
 
 NODES = 3
+MEMORY_MIB = 1024
 PACKAGING = File.join(__dir__, "cmd/syllecta/packaging")
 FILES = File.expand_path("syllecta", ENV.fetch("VAGRANT_DOTFILE_PATH", File.join(__dir__, ".vagrant")))
 
@@ -30,19 +35,25 @@ addresses = machines.values.map { |machine| "#{machine[:id]}=#{machine[:ip]}" }
 FileUtils.mkdir_p(FILES, mode: 0o700)
 machines.each_value { |machine| FileUtils.touch(machine[:archive]) }
 
+box = ENV["DEBIAN_BOX"] unless ENV["DEBIAN_BOX"].to_s.empty?
+box_url = ENV["DEBIAN_BOX_URL"] unless ENV["DEBIAN_BOX_URL"].to_s.empty?
+# Vagrant ignores the URL if it already has a box of that name, so each URL gets a name of its own.
+box ||= "syllecta-debian-#{Digest::SHA256.hexdigest(box_url)[0, 8]}" if box_url
+
 preparing = Mutex.new # some providers bring up all machines at the same time
 prepared = false
 
 Vagrant.configure("2") do |config|
-  config.vm.box = "bento/debian-12"
+  config.vm.box = box || "bento/debian-12"
+  config.vm.box_url = box_url if box_url
   config.vm.synced_folder ".", "/vagrant", disabled: true
 
-  config.vm.provider(:virtualbox) { |provider| provider.memory = 512 }
-  config.vm.provider(:parallels) { |provider| provider.memory = 512 }
-  config.vm.provider(:vmware_desktop) { |provider| provider.vmx["memsize"] = "512" }
+  config.vm.provider(:virtualbox) { |provider| provider.memory = MEMORY_MIB }
+  config.vm.provider(:parallels) { |provider| provider.memory = MEMORY_MIB }
+  config.vm.provider(:vmware_desktop) { |provider| provider.vmx["memsize"] = MEMORY_MIB.to_s }
   config.vm.provider(:libvirt) do |provider, override|
-    provider.memory = 512
-    override.vm.box = "debian/bookworm64"
+    provider.memory = MEMORY_MIB
+    override.vm.box = box || "debian/bookworm64"
   end
 
   config.trigger.before :up, :provision, :reload do |trigger|
