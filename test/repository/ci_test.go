@@ -245,6 +245,9 @@ func TestPagesNameTheNewestGo(t *testing.T) {
 		if named := find(page, "GOTOOLCHAIN=([^`]+)"); named != newest {
 			t.Errorf("%s selects %s, but build.sh selects %s", page, named, newest)
 		}
+		if last := find(page, "(?s).*GOTOOLCHAIN=([^`]+)"); last != newest {
+			t.Errorf("%s also selects %s, but build.sh selects %s", page, last, newest)
+		}
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	_ "github.com/syllecta/syllecta/internal/goversion" // explains why Pebble fails to compile with a new Go
 )
 
 // ErrClosed is the error with which a method fails if it is called after [DB.Close]. It is not reported to Options.Fatal.

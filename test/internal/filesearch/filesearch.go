@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2/sstable"
+
+	_ "github.com/syllecta/syllecta/internal/goversion" // explains why Pebble fails to compile with a new Go
 )
 
 // Find returns those of the given texts that occur in a file. It reads the file piece by piece, because logs are large.
