@@ -1,10 +1,12 @@
 // The README's example for NestJS, behind a guard that authenticates the user.
 import assert from "node:assert/strict"
+import { once } from "node:events"
 import { beforeEach, test } from "node:test"
-import { Module, UnauthorizedException, type CanActivate } from "@nestjs/common"
+import { Module, UnauthorizedException, type CanActivate, type ExceptionFilter, type NestInterceptor } from "@nestjs/common"
 import { NestFactory } from "@nestjs/core"
+import { finalize, map } from "rxjs"
 import { ShipmentsController } from "./copied/readme-nestjs.js"
-import { latch, listen, newKey, post } from "./fixtures.js"
+import { latch, listen, newKey, post, until } from "./fixtures.js"
 import { carrier, effects } from "./shop.js"
 
 const suspended = new Set<string>()
@@ -96,4 +98,67 @@ test("an error with the status 429 releases the key", async (t) => {
   assert.equal((await ship("ann", key)).status, 429)
   book.mock.restore()
   assert.equal((await ship("ann", key)).status, 201)
+})
+
+/** startWrappedShop starts an app with an outer interceptor and an exception filter. Neither checks whether a response was already sent. */
+async function startWrappedShop(guard = authenticate) {
+  const seen = { ended: 0, exceptions: [] as unknown[] }
+  const envelope: NestInterceptor = {
+    intercept: (_, next) => next.handle().pipe(map((data) => ({ data })), finalize(() => seen.ended++)),
+  }
+  const filter: ExceptionFilter = {
+    catch(exception, host) {
+      seen.exceptions.push(exception)
+      host.switchToHttp().getResponse().status(500).json({ failed: true })
+    },
+  }
+  const wrapped = await NestFactory.create(Shop, { logger: false })
+  await wrapped.useGlobalGuards(guard).useGlobalInterceptors(envelope).useGlobalFilters(filter).init()
+  const origin = await listen(wrapped.getHttpAdapter().getInstance())
+  const key = newKey()
+  const headers = { "idempotency-key": key, "content-type": "application/json", "x-user": "ann" }
+  const send = (init: RequestInit = {}) => post(`${origin}/shipments`, key, { body: '{"order":1}', headers, ...init })
+  return { seen, send }
+}
+
+test("outer interceptors finish after a replay and after a rejection", async () => {
+  const { seen, send } = await startWrappedShop()
+  assert.deepEqual(await (await send()).json(), { data: { receipt: 1 } })
+  assert.deepEqual(await (await send()).json(), { data: { receipt: 1 } })
+  assert.equal((await send({ body: '{"order":2}' })).status, 422)
+  await until(() => seen.ended === 3)
+  assert.deepEqual(seen.exceptions, [])
+})
+
+test("outer interceptors finish if the client disconnects while a guard runs", async () => {
+  const client = new AbortController()
+  const { seen, send } = await startWrappedShop({
+    async canActivate(context) {
+      client.abort()
+      await once(context.switchToHttp().getResponse(), "close")
+      return authenticate.canActivate(context) === true
+    },
+  })
+  await assert.rejects(send({ signal: client.signal }))
+  await until(() => seen.ended === 1)
+  assert.deepEqual(effects, [])
+})
+
+test("the response is saved if the client disconnects while the handler runs", async (t) => {
+  const client = new AbortController()
+  const closed = latch()
+  const { send } = await startWrappedShop({
+    canActivate(context) {
+      context.switchToHttp().getResponse().once("close", closed.open)
+      return authenticate.canActivate(context)
+    },
+  })
+  t.mock.method(carrier, "book", async () => {
+    client.abort()
+    await closed
+    return { receipt: 7 }
+  })
+  await assert.rejects(send({ signal: client.signal }))
+  await until(async () => (await send()).status !== 409)
+  assert.deepEqual(await (await send()).json(), { data: { receipt: 7 } })
 })
