@@ -49,3 +49,13 @@ func TestTextOfFailingRequests(t *testing.T) {
 	}).want(t, "error requests_failing: n2 failed 7 of 8 requests to POST /v1/record with busy and internal in the last 5 min, "+
 		"most recently 1 s ago. Requests to 2 other routes failed too")
 }
+
+func TestOverloadIsATicket(t *testing.T) {
+	t.Parallel()
+	healthyBut(func(nodes []cluster.NodeStatus) {
+		nodes[1].Requests.Failing = cluster.FailingRequests{
+			Route: "POST /v1/record", Failed: 7, Total: 8, Codes: []string{"busy"}, SinceLast: time.Second, Overloaded: true,
+		}
+	}).want(t, "warning requests_failing: n2 failed 7 of 8 requests to POST /v1/record with busy in the last 5 min, most recently 1 s ago. "+
+		"The cluster is overloaded: it finishes started work, and rejects the claims beyond its capacity")
+}

@@ -113,6 +113,15 @@ func newProposal(calls []Call, now time.Time) (*proposal, error) {
 
 func (p *proposal) load() load { return load{len(p.calls), p.bytes} }
 
+// bytesToFit returns how much space an entry must have left to take the proposal. For a batch of ordinary size, that is the
+// size of an average call. A batch cannot be split, so batches would otherwise leave up to half of each entry unused.
+func (p *proposal) bytesToFit() int {
+	if len(p.calls) > 1 && p.bytes <= maxBatchBytes {
+		return p.bytes / len(p.calls)
+	}
+	return p.bytes
+}
+
 // RecordOf returns the record that a command concerns. For an incoming event, only the tenant is set. For other
 // commands, the result is zero.
 func RecordOf(cmd fsm.Command) fsm.RecordID {

@@ -38,6 +38,7 @@ const (
 	// does not wait, and gets its InProgress result at once.
 	maxWaiters = 16_384
 	// maxBatchCalls and maxBatchBytes limit the size of a log entry. A proposal that exceeds them gets an entry of its own.
+	// The last proposal of an entry may exceed the bytes that are left: see proposal.bytesToFit.
 	// Entries must be small because a follower that is behind receives many of them in one request. Leader and follower hold
 	// that request in memory, and it must arrive within the transport's timeout.
 	maxBatchCalls = 512
@@ -369,7 +370,7 @@ func (p *Proposer) nextBatch() *batch {
 	work := 0
 	for _, pr := range p.queue.proposals {
 		work += pr.work
-		full := len(b.calls)+len(pr.calls) > maxBatchCalls || b.bytes+pr.bytes > maxBatchBytes || work > fsm.MaxEntryWork
+		full := len(b.calls)+len(pr.calls) > maxBatchCalls || b.bytes+pr.bytesToFit() > maxBatchBytes || work > fsm.MaxEntryWork
 		if full && len(b.calls) > 0 {
 			break
 		}
