@@ -54,6 +54,7 @@ type options struct {
 	latency  latencyRun
 	failover failoverRun
 	long     longRun
+	surge    surgeRun
 }
 
 // parseOptions reads the command line. Its errors name the flag.
@@ -93,6 +94,7 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	o.latency.define(flags)
 	o.failover.define(flags)
 	o.long.define(flags)
+	o.surge.define(flags)
 	if err := flags.Parse(args); err != nil {
 		return options{}, err
 	}
@@ -130,9 +132,10 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 func (o options) checkRuns() error {
 	asked := []bool{
 		o.sizing != nil, o.backlog > 0, o.drain > 0, o.isolation > 0, o.latency.asked(), o.failover.asked(), o.long.asked(),
+		o.surge.asked(),
 	}
 	if len(slices.DeleteFunc(asked, func(is bool) bool { return !is })) > 1 {
-		return errors.New("-sizing, -backlog, -drain, -isolation, -latency, -failover and -long are separate runs")
+		return errors.New("-surge, -sizing, -backlog, -drain, -isolation, -latency, -failover and -long are separate runs")
 	}
 	return nil
 }
