@@ -10,6 +10,10 @@ export interface Call {
   body?: (waitMs: number) => string
   /** Lets an attempt travel in a batch, unless it is large or may wait. */
   kind?: Operation["kind"]
+  /** Makes a claim or a save pass the intake before it is sent. */
+  needsSlot?: boolean
+  /** Is told how long the call has waited for its slot, if it had to. */
+  onWaited?: (ms: number) => void
   /** Is set once a batch with this call has failed as a whole. */
   batchFailed?: boolean
   /** How long the server may hold the response back. */

@@ -1,5 +1,6 @@
 import { Backlog } from "./backlog.js"
 import { byteLength, randomHex } from "./bytes.js"
+import type { Call } from "./call.js"
 import { hasCode, SyllectaError } from "./errors.js"
 import { checkSafeErrors, type SafeErrors } from "./failure.js"
 import { Halt, type Signal } from "./halt.js"
@@ -276,13 +277,16 @@ export class Syllecta {
       unseen.clear()
     }
 
-    const ask = (fingerprint: string | undefined, waitMs: number) => {
+    let deadline = now() + totalWaitMs
+    const ask = (fingerprint: string | undefined, waitMs: number, needsSlot = false) => {
       const asked = fingerprint === fields.fingerprint ? fields : { ...fields, fingerprint }
       const origin = { owner: fields.owner, ttlSeconds, programsOwner, failsOpen, withdraw: withdrawUnseen }
       const terms: Terms = {
         reconciles,
         origin,
         waiting: (options as Hidden)[waiter],
+        needsSlot,
+        onWaited: (ms) => (deadline += ms), // the wait for a holder begins only when the claim is sent
         onDoubt: () => unseen.add(fingerprint),
         hasUnseenClaims: () => unseen.size > 0,
         onSettled: () => (settled = true),
@@ -290,14 +294,14 @@ export class Syllecta {
       return abandonable((request) => this.#ask(asked, waitMs, terms, request, signal), (rest) => (abandoned = rest), signal)
     }
     const takeOver = reconciles ? (fingerprint?: string) => ask(fingerprint, 0) : undefined
-    let deadline = now() + totalWaitMs
     try {
       for (let round = 0; ; round++) {
         // A claim that may wait cannot travel in a batch, and most find their key free.
-        const hurried = round === 0 && this.#transport.batches
+        const hurried = round === 0 && (this.#transport.batches || this.#transport.crowded)
         const waitMs = hurried ? 0 : Math.max(0, Math.min(deadline - now(), maxWaitMs))
         let mismatch: SyllectaError | undefined
-        const claim = await ask(fields.fingerprint, waitMs).catch(async (error): Promise<Claim> => {
+        // Only the first round needs a slot. A later one may wait for a lock, and would block the holder's nested calls.
+        const claim = await ask(fields.fingerprint, waitMs, round === 0).catch(async (error): Promise<Claim> => {
           if (!hasCode(error, "fingerprint_mismatch")) throw error
           Object.defineProperty(error, refused, { value: id, configurable: true })
           if (!atMostOnce && !reconciles) throw error
@@ -328,11 +332,12 @@ export class Syllecta {
 
   async #ask(fields: ClaimFields, waitMs: number, terms: Terms, signal?: Signal, unsentSignal?: Signal): Promise<Claim> {
     type Response = Grant & { cached: boolean; token?: string; retryAfterMs: number; leaseRemainingMs?: number }
-    const { reconciles, origin, waiting, onDoubt: noteDoubt, onSettled } = terms
+    const { reconciles, origin, waiting, needsSlot, onWaited, onDoubt: noteDoubt, onSettled } = terms
     const body = (waitMs: number) => `${JSON.stringify(fields).slice(0, -1)},"waitMs":${waitMs}}`
     let askedLeaseMs: number | undefined
     const onDoubt = () => ((askedLeaseMs = fields.lockMs ?? defaultLeaseMs), noteDoubt())
-    const reply = await this.#transport.call<Response>({ kind: "claim", method: "POST", path: "/v1/record", body, waitMs, signal, unsentSignal, onDoubt })
+    const call: Call = { kind: "claim", method: "POST", path: "/v1/record", body, waitMs, signal, unsentSignal, needsSlot, onWaited, onDoubt }
+    const reply = await this.#transport.call<Response>(call)
     const { cached, token, takeover, soleOwner, retryAfterMs, leaseRemainingMs } = reply.value
     if (waiting && leaseRemainingMs) {
       // A response that the server has held back shows only the end of the wait, so assume that the holder has our lease.
@@ -506,6 +511,8 @@ interface Terms {
   reconciles: boolean
   origin: Omit<Origin, "inDoubt" | "askedLeaseMs">
   waiting?: Waiter
+  needsSlot: boolean
+  onWaited(ms: number): void
   onDoubt(): void
   /** Whether a request of this claim, in any round, may have been granted without a response. */
   hasUnseenClaims(): boolean

@@ -343,7 +343,7 @@ export class Lock {
     this.#state = "ending"
     this.#last = call
     try {
-      await this.#link.transport.call({ timeoutMs: endTimeoutMs, ...call })
+      await this.#link.transport.call({ timeoutMs: endTimeoutMs, needsSlot: call.kind === "save", ...call })
       if (call.kind === "save") this.#settled = true
     } catch (error) {
       if (!isVerdict(error) && this.#last === call) this.#endLater(call, error as SyllectaError)

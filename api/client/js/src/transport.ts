@@ -1,9 +1,12 @@
 import { Batcher } from "./batch.js"
+import { byteLength } from "./bytes.js"
 import type { Attempt, Call, Exchange, Sent, Success } from "./call.js"
 import { messageOf, SyllectaError } from "./errors.js"
 import { Halt, type Signal } from "./halt.js"
 import { sender, type HTTPRequest, type Sender } from "./http.js"
+import { Intake } from "./intake.js"
 import type { Observer } from "./observer.js"
+import { inWorker } from "./plain.js"
 import { isGatewayFault, isTemporary, leaderSilent, maybeApplied, problemOf } from "./problem.js"
 import { memoryMs, patienceMs, Silence } from "./silence.js"
 import { after, backoffMs, blockedSince, now, onAbort, sleep, timeOut } from "./time.js"
@@ -43,7 +46,7 @@ export interface ClientOptions {
 
 export type Reply<T> = Success<T> & Sent
 
-/** Transport finds the leader and repeats requests. Calls share only batches, which Workers do without. */
+/** Transport finds the leader and repeats requests. Calls share only batches and the intake, which Workers do without. */
 export class Transport {
   readonly #origins: string[]
   readonly #servers: URL[]
@@ -55,6 +58,7 @@ export class Transport {
   readonly #turns = new Turns()
   readonly #batcher = new Batcher((exchange) => this.#request(exchange), () => this.#batching ?? this.#batchesByDefault(), this.#turns)
   readonly #silence = new Silence()
+  readonly #intake = new Intake()
   #preferred = 0
 
   constructor(options: ClientOptions) {
@@ -88,6 +92,11 @@ export class Transport {
     return this.#batcher.active
   }
 
+  /** crowded reports whether slots are too scarce for a claim that waits for a holder. */
+  get crowded(): boolean {
+    return this.#intake.crowded
+  }
+
   /** pause waits between two claims of a record. It returns how much more of the wait has passed, which only a fake can tell. */
   pause(_id: { scope: string; key: string }, ms: number, _leftMs: number, signal?: AbortSignal): Promise<number> {
     return sleep(ms, signal).then(() => 0)
@@ -107,10 +116,35 @@ export class Transport {
   noteRenewing(_token: string, _renewing: boolean): void {}
 
   /** call sends a request until it has a response, or until another attempt is no use. */
-  async call<T>(call: Call): Promise<Reply<T>> {
+  call<T>(call: Call): Promise<Reply<T>> {
+    const timeoutMs = Math.min(call.timeoutMs ?? Infinity, this.#timeoutMs)
+    // Workers forbid a request to wait for another, and a request that they end would never free its slot.
+    return call.needsSlot && !inWorker ? this.#repeatInSlot(call, timeoutMs) : this.#repeat(call, timeoutMs)
+  }
+
+  async #repeatInSlot<T>(call: Call, timeoutMs: number): Promise<Reply<T>> {
+    const intake = this.#intake
+    let slot = call.kind === "save" ? intake.enterSave(byteLength(call.body!(0)), timeoutMs) : intake.enterClaim(timeoutMs, call.unsentSignal)
+    if ("then" in slot) {
+      const arrivedAt = now()
+      slot = await slot
+      call.onWaited?.(now() - arrivedAt)
+    }
+    let served = true
+    try {
+      return await this.#repeat<T>(call, timeoutMs - slot.spentMs)
+    } catch (error) {
+      served = error instanceof SyllectaError && error.status !== undefined && !isTemporary(error)
+      throw error
+    } finally {
+      intake.leave(slot, served)
+    }
+  }
+
+  async #repeat<T>(call: Call, timeoutMs: number): Promise<Reply<T>> {
     const began = now()
     const waitEnds = began + (call.waitMs ?? 0)
-    let deadline = began + Math.min(call.timeoutMs ?? Infinity, this.#timeoutMs)
+    let deadline = began + timeoutMs
     const count = this.#servers.length
     const open = new Set<Attempt>()
     const abort = new Halt()

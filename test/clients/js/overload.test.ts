@@ -1,0 +1,227 @@
+// More jobs than the cluster can complete, with a scripted server and a clock that the test turns.
+import assert from "node:assert/strict"
+import { test, type TestContext } from "node:test"
+import { Syllecta, type ClientOptions, type OnceOptions, type SyllectaError } from "syllecta"
+
+type Fields = { scope: string; key: string; waitMs?: number }
+type Outcome = { status?: number; [field: string]: unknown }
+type Script = (kind: string, fields: Fields) => Outcome | Promise<Outcome>
+
+const granted = { cached: false, locked: true, token: "t", fence: 1, leaseMs: 0 }
+const inProgress = { cached: false, locked: false, retryAfterMs: 1500 }
+const busy = { status: 503, code: "busy", retryAfterMs: 1000 }
+const kinds: Record<string, string> = { "POST /v1/record": "claim", "PUT /v1/record": "save", "GET /v1/record": "read" }
+const logBytesPerMs = 256
+const tickMs = 100
+/** More claims than can be under way. */
+const crowd = 600
+
+const realNow = performance.now
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms))
+
+/** Import runs jobs through one client. Its server commits 256 KB each second, in order of arrival. */
+class Import {
+  readonly client: Syllecta
+  /** The errors of the jobs that did not run, and of those that did. */
+  readonly rejected: SyllectaError[] = []
+  readonly unsaved: SyllectaError[] = []
+  script: Script = () => granted
+  readonly #t: TestContext
+  readonly #jobs: Promise<unknown>[] = []
+  readonly #committing = new Map<string, number>()
+  #logFreeAt = 0
+
+  constructor(t: TestContext, options: ClientOptions = {}) {
+    this.#t = t
+    t.mock.timers.enable({ apis: ["setTimeout", "Date"] })
+    performance.now = () => Date.now()
+    t.after(() => void (performance.now = realNow))
+    const fetch = (url: string, init: RequestInit): Promise<Response> =>
+      new Promise((resolve, reject) => {
+        init.signal!.onabort = () => reject(init.signal!.reason)
+        this.#serve(new URL(url), init).then(resolve, reject)
+      })
+    this.client = new Syllecta({ servers: "https://cluster.invalid", apiKey: "key", batching: true, fetch, ...options })
+  }
+
+  async #serve(url: URL, { method, body }: RequestInit): Promise<Response> {
+    const fields = body ? JSON.parse(String(body)) : Object.fromEntries(url.searchParams)
+    if (fields.operations) {
+      const operations: [string, Fields][] = fields.operations.flatMap(Object.entries)
+      return Response.json({ results: await Promise.all(operations.map(([kind, fields]) => this.#commit(kind, fields))) })
+    }
+    const outcome = await this.#commit(kinds[`${method} ${url.pathname}`] ?? "other", fields)
+    return Response.json(outcome, { status: outcome.status })
+  }
+
+  /** #commit lets a repeated operation share the log entry of the original. */
+  async #commit(kind: string, fields: Fields): Promise<Outcome> {
+    const id = `${kind} ${fields.scope} ${fields.key}`
+    if (!this.#committing.has(id)) {
+      this.#logFreeAt = Math.max(this.#logFreeAt, Date.now()) + JSON.stringify(fields).length / logBytesPerMs
+      this.#committing.set(id, this.#logFreeAt)
+    }
+    await sleep(Math.max(1, this.#committing.get(id)! - Date.now()))
+    return this.script(kind, fields)
+  }
+
+  start(count: number, work: (key: number) => unknown, options?: OnceOptions<unknown>): void {
+    for (let i = 0; i < count; i++) {
+      const key = this.#jobs.length
+      let errors = this.rejected
+      const run = (): unknown => {
+        errors = this.unsaved
+        return work(key)
+      }
+      this.#jobs.push(this.client.once("import", key, run, options).catch((error) => errors.push(error)))
+    }
+  }
+
+  /** turn moves the clock until the promise settles. By default, it waits for all jobs. */
+  async turn(promise: Promise<unknown> = Promise.all(this.#jobs)): Promise<void> {
+    let settled = false
+    void Promise.allSettled([promise]).then(() => (settled = true))
+    for (;;) {
+      // A job needs several turns of the event loop from its lock to its save.
+      for (let turns = 0; turns < 10; turns++) await new Promise(setImmediate)
+      if (settled) break
+      assert.ok(Date.now() < 600_000, "the calls never end")
+      this.#t.mock.timers.tick(tickMs)
+    }
+    await promise
+  }
+
+  async wantAllDone(): Promise<void> {
+    await this.turn()
+    assert.equal(this.unsaved.length, 0, `${this.unsaved.length} jobs ran and then failed: ${this.unsaved[0]}`)
+    assert.equal(this.rejected.length, 0, `${this.rejected.length} claims failed: ${this.rejected[0]}`)
+  }
+}
+
+for (const { name, count, bytes, workMs } of [
+  { name: "batched results", count: 1500, bytes: 8000, workMs: 0 },
+  { name: "slow work", count: 1500, bytes: 8000, workMs: 2000 },
+  { name: "large results", count: 300, bytes: 20_000, workMs: 0 },
+]) {
+  test(`a burst with ${name} completes`, async (t) => {
+    const jobs = new Import(t)
+    jobs.start(count, () => sleep(workMs).then(() => "x".repeat(bytes)))
+    await jobs.wantAllDone()
+  })
+}
+
+test("old claims are shed in a surge, and the line is gone soon after it", async (t) => {
+  const jobs = new Import(t)
+  for (let second = 0; second < 90; second++) {
+    jobs.start(second < 60 ? 200 : 10, () => "x".repeat(4000))
+    await jobs.turn(sleep(1000))
+  }
+  await jobs.turn()
+  assert.equal(jobs.unsaved.length, 0)
+  assert.ok(Date.now() < 95_000, `the last job ended after ${Date.now()} ms`)
+  assert.equal(jobs.rejected[0].code, "unavailable")
+  assert.equal(jobs.rejected[0].cause.code, "busy")
+})
+
+test("a signal ends the wait for a slot, and the claim is never sent", async (t) => {
+  const jobs = new Import(t)
+  const keys = new Set<string>()
+  jobs.script = (_, { key }) => {
+    keys.add(key)
+    return sleep(500).then(() => granted)
+  }
+  jobs.start(crowd, () => 1)
+  const abort = new AbortController()
+  setTimeout(() => abort.abort(), tickMs)
+  await assert.rejects(jobs.turn(jobs.client.claim("s", "aborted", { signal: abort.signal })), { name: "AbortError" })
+  await jobs.turn(jobs.client.flush())
+  assert.equal(Date.now(), tickMs)
+  await jobs.wantAllDone()
+  assert.equal(keys.has("aborted"), false)
+})
+
+test("a burst fails in time during an outage", async (t) => {
+  const jobs = new Import(t)
+  jobs.script = () => ({ status: 503, code: "no_leader" })
+  jobs.start(2 * crowd, () => 1)
+  await jobs.turn()
+  assert.equal(jobs.rejected.length, 2 * crowd)
+  assert.ok(Date.now() < 16_000, `the calls took ${Date.now()} ms`)
+})
+
+test("a save that gets no slot goes on in the background", async (t) => {
+  const jobs = new Import(t)
+  jobs.script = (kind) => (kind === "save" ? new Promise(() => {}) : granted)
+  jobs.start(40, () => "x".repeat(33_000))
+  await jobs.turn()
+  assert.equal(jobs.unsaved.length, 40)
+  const saved = new Set<string>()
+  jobs.script = (kind, { key }) => {
+    if (kind === "save") saved.add(key)
+    return granted
+  }
+  await jobs.turn(jobs.client.flush())
+  assert.equal(saved.size, 40)
+})
+
+test("a burst of nested calls completes", async (t) => {
+  const jobs = new Import(t)
+  jobs.start(crowd, (key) => jobs.client.once("inner", key, () => 1))
+  await jobs.wantAllDone()
+})
+
+for (const batching of [true, false]) {
+  test(`claims that wait for a holder leave slots for others, with batching: ${batching}`, async (t) => {
+    const jobs = new Import(t, { batching })
+    jobs.script = (_, { scope, waitMs = 0 }) => (scope === "import" ? sleep(waitMs).then(() => inProgress) : granted)
+    jobs.start(crowd, () => 1, { waitMs: 10_000 })
+    await jobs.turn(jobs.client.claim("inner", "k"))
+    assert.ok(Date.now() < 5000, `the claim took ${Date.now()} ms`)
+    await jobs.turn()
+  })
+}
+
+test("the wait for a slot does not use up the wait for a holder", async (t) => {
+  const jobs = new Import(t)
+  jobs.script = (_, { scope, waitMs }) => {
+    if (scope === "import") return Date.now() < 5000 ? busy : granted
+    return waitMs ? granted : inProgress
+  }
+  jobs.start(crowd, () => 1)
+  await jobs.turn(jobs.client.lock("contended", "k", { waitMs: 3000 }))
+  await jobs.wantAllDone()
+})
+
+test("only the claim of a batch that gets busy is repeated", async (t) => {
+  const jobs = new Import(t)
+  const claimed: string[] = []
+  jobs.script = (kind, { key }) => {
+    if (kind === "claim") claimed.push(key)
+    return key === "1" && Date.now() < 1000 ? busy : granted
+  }
+  jobs.start(2, () => 1)
+  await jobs.wantAllDone()
+  assert.deepEqual(claimed.sort(), ["0", "1", "1"])
+})
+
+for (const { name, first, withdrawn } of [
+  { name: "a claim that only got busy is not withdrawn", first: () => busy, withdrawn: 0 },
+  { name: "a repeated claim that ends in busy is withdrawn", first: () => Promise.reject(new Error("reset")), withdrawn: 2 },
+  { name: "a hedged claim that ends in busy is withdrawn", first: () => new Promise<Outcome>(() => {}), withdrawn: 2 },
+]) {
+  test(name, async (t) => {
+    const jobs = new Import(t)
+    const read = new Set<string>()
+    let claims = 0
+    jobs.script = (kind, { key }) => {
+      if (kind === "claim") return ++claims <= 2 ? first() : busy
+      read.add(key)
+      return { cached: false, state: "absent" }
+    }
+    jobs.start(2, () => 1)
+    await jobs.turn()
+    await jobs.turn(jobs.client.flush())
+    assert.equal(jobs.rejected.length, 2)
+    assert.equal(read.size, withdrawn)
+  })
+}
