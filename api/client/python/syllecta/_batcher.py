@@ -7,6 +7,7 @@ from collections import deque
 
 from ._call import NOT_APPLIED, Call, Results, backoff, own_copy, problem_of, wait_of
 from ._errors import SyllectaError, Unavailable
+from ._intake import Intake
 from ._operation import Operation
 from ._pace import Pace
 from ._reactor import Reactor
@@ -30,6 +31,7 @@ class Batcher:
         self._alone: deque[Operation] = deque()
         self._calls: set[Call] = set()
         self._batches: set[Call] = set()
+        self._intake = Intake(self.add)
         self._pace = Pace()
         self._timed: dict[Call, tuple[float, int]] = {}  # the start and size of each batch, and of each call that left beside them
         self._sent = 0  # the sum of those sizes
@@ -60,14 +62,18 @@ class Batcher:
         self._reactor.soon(self._flush)
 
     def _flush(self) -> None:
-        arrived = [self._arrived.popleft() for _ in range(len(self._arrived))]
-        for operation in arrived:
+        admitted: list[Operation] = []
+        for _ in range(len(self._arrived)):
+            operation = self._arrived.popleft()
+            if operation.needs_slot and not self._intake.enter(operation):
+                continue
+            admitted.append(operation)
             if operation.hold_until:
                 self._send(self._take(1, deque([operation])))
             else:
                 (self._renewals if operation.kind == b"renew" else self._alone if operation.alone else self._together).append(operation)
         self._send_queued()
-        for operation in arrived:
+        for operation in admitted:
             if not (operation.done or operation.under_way):
                 operation.timer = self._reactor.call_at(operation.deadline, functools.partial(_expire, operation))
 

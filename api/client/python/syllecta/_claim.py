@@ -146,6 +146,7 @@ class Owner:
         """Begins as a caller that has just come."""
         self._deadline = time.monotonic() + self._wait
         self._backoff = MIN_BACKOFF_SECONDS
+        self._has_claimed = False
         self._holders_lease = 0.0  # what was left of it when this caller first met the holder; 0 if unknown or endless
         self._rename()
 
@@ -201,12 +202,17 @@ class Owner:
         is_unique = self._at_most_once and not adopted_fingerprint
         self._withdrawal = withdrawal = Withdrawal(self._transport, fields, self._lifetime, self._reconciles, is_unique)
         operation, gap = Operation(self._transport, "POST", "/v1/record", fields, hold=hold), clock_gap()
+        # Only the first claim needs a slot. A later one may wait for a lock, and would block the holder's nested calls.
+        operation.needs_slot = not (self._has_claimed or hold)
+        self._has_claimed = True
         try:
             response, sent = yield from operation.reply()
         except SyllectaError as error:
             if not (self._fails_open and self._fails_open(error)):
                 self._withdraw(operation)
             raise
+        finally:
+            self._deadline += operation.waited  # the wait for a holder begins only when the claim is sent
         if not response.get("locked"):
             if not response.get("cached"):
                 self._withdraw(operation)

@@ -179,7 +179,7 @@ class Lock:
     def _save(self, result: dict[str, Any], instead: Instead | None) -> Steps[None]:
         self._cancel_report()
         try:
-            yield from self._end("PUT", "/v1/record", SAVE_SECONDS, **result)
+            yield from self._end("PUT", "/v1/record", SAVE_SECONDS, needs_slot=True, **result)
         except SyllectaError as error:
             if instead and is_refusal(error):
                 return (yield from instead(error))
@@ -292,10 +292,11 @@ class Lock:
         fields = {"scope": self.scope, "key": self.key, "token": self._token, **fields}
         return Operation(self._transport, method, path, fields, timeout=timeout)
 
-    def _end(self, method: str, path: str, timeout: float, **fields: object) -> Steps[None]:
+    def _end(self, method: str, path: str, timeout: float, *, needs_slot: bool = False, **fields: object) -> Steps[None]:
         if self._ending:
             yield from self._await_ending()
         self._ending = self._operation(method, path, timeout, **fields)
+        self._ending.needs_slot = needs_slot
         try:
             yield from self._ending.reply()
         except (LockLost, AlreadyCompleted) as error:

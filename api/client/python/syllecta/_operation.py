@@ -3,6 +3,7 @@
 import asyncio
 import math
 import time
+from collections.abc import Callable
 from typing import Any, Protocol
 from urllib.parse import urlencode
 
@@ -39,6 +40,9 @@ class Operation(Step):
     tried = under_way = False
     in_doubt = False  # an attempt has no response that tells whether it was applied, or still will be
     failing_since = math.inf
+    needs_slot = False  # it must pass the intake before it is sent
+    free_slot: Callable[[Exception | None], None] | None = None  # is set while it has a slot
+    waited = 0.0  # for its slot, in seconds
     _standstills = 0
 
     def __init__(
@@ -52,14 +56,14 @@ class Operation(Step):
         self.alone = bool(hold) or not (self.kind and self.repeatable) or len(self.body) > MAX_BATCHED_BYTES
         now = time.monotonic()
         self.hold_until = now + hold if hold else 0
-        self._timeout = min(timeout, transport.timeout)
-        self.deadline = now + hold + self._timeout
+        self.timeout = min(timeout, transport.timeout)
+        self.deadline = now + hold + self.timeout
 
     def extend_after_standstill(self, now: float) -> bool:
         """Gives a save its time anew if other work has blocked the whole process, since the cluster may never have been asked."""
         if now < self.deadline + STANDSTILL_SECONDS or self.kind != b"save" or self._standstills == MAX_STANDSTILLS:
             return False
-        self.deadline, self._standstills = now + self._timeout, self._standstills + 1
+        self.deadline, self._standstills = now + self.timeout, self._standstills + 1
         return True
 
     def reply(self) -> Steps[Reply]:
@@ -70,6 +74,12 @@ class Operation(Step):
 
     def begin(self, loop: asyncio.AbstractEventLoop | None) -> None:
         self.transport.submit(self, loop)
+
+    def end(self) -> None:
+        if free_slot := self.free_slot:
+            self.free_slot = None
+            free_slot(self.error)
+        super().end()
 
     def succeed(self, fields: dict[str, Any], sent: float) -> None:
         self._reply, self.error = (fields, sent), None

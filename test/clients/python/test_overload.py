@@ -1,0 +1,204 @@
+"""More jobs than the cluster can complete, with a scripted server and a clock that the test turns."""
+
+import asyncio
+import json
+import time
+import unittest
+from collections.abc import Awaitable, Callable
+from types import SimpleNamespace
+from typing import Any
+from unittest import mock
+from urllib.parse import parse_qsl, urlsplit
+
+from syllecta import OutcomeUnknown, Syllecta, Unavailable
+from syllecta._node import Exchange
+from syllecta._reactor import reactor
+
+Fields = dict[str, Any]
+
+GRANTED = {"locked": True, "token": "t", "fence": 1, "leaseMs": 0}
+IN_PROGRESS = {"locked": False, "retryAfterMs": 1000}
+BUSY = {"status": 503, "code": "busy", "retryAfterMs": 1000}
+KINDS = {("POST", "/v1/record"): "claim", ("PUT", "/v1/record"): "save", ("GET", "/v1/record"): "read"}
+LOG_BYTES_PER_SECOND = 256_000
+TICK_SECONDS = 1 / 16  # less than the client takes for a standstill
+CROWD = 600  # more claims than can be under way
+
+
+class ThrottledLog:
+    """Replaces the network. It commits 256 KB each second, in order of arrival. If script returns None, it never responds."""
+
+    def __init__(self) -> None:
+        self.script: Callable[[str, Fields], Fields | None] = lambda kind, fields: GRANTED
+        self.requests: list[tuple[str, str]] = []  # the kind and the key of each operation
+        self._committed_at: dict[tuple[str, str], float] = {}
+        self._free_at = 0.0
+
+    def keys(self, kind: str) -> list[str]:
+        return [key for each, key in self.requests if each == kind]
+
+    def serve(self, exchange: Exchange, _timeout: float, on_end: Callable[[], None], **_: object) -> None:
+        head, body = exchange._request.decode().split("\r\n\r\n")
+        method, target = head.split()[:2]
+        url = urlsplit(target)
+        request = json.loads(body) if body else dict(parse_qsl(url.query))
+        wrapped = request.get("operations", [{KINDS.get((method, url.path), "other"): request}])
+        operations = [each.popitem() for each in wrapped]
+        committed_at = max(self._commit(kind, fields) for kind, fields in operations)
+        results = [self.script(kind, fields) for kind, fields in operations]
+        exchange.connected = True
+        exchange.abort = lambda: None
+        if None not in results:
+            response = {"results": results} if "operations" in request else results[0]
+            exchange.response = SimpleNamespace(status=response.get("status", 200), headers={}, content=json.dumps(response).encode())
+            reactor().call_at(committed_at, on_end)
+
+    def _commit(self, kind: str, fields: Fields) -> float:
+        """Lets a repeated operation share the log entry of the original."""
+        operation = kind, fields.get("key", "")
+        self.requests.append(operation)
+        if operation not in self._committed_at:
+            self._free_at = max(self._free_at, time.monotonic()) + len(json.dumps(fields)) / LOG_BYTES_PER_SECOND
+            self._committed_at[operation] = self._free_at
+        return self._committed_at[operation]
+
+
+class Overload(unittest.IsolatedAsyncioTestCase):
+    async def asyncSetUp(self) -> None:
+        asyncio.get_running_loop().set_debug(False)  # it records a stack for each task
+        self.elapsed = 0.0
+        self.log = ThrottledLog()
+        self.jobs: list[asyncio.Task[object]] = []
+        began = time.monotonic()
+        self.enterContext(mock.patch("time.monotonic", lambda: began + self.elapsed))
+        self.enterContext(mock.patch.object(Exchange, "start", lambda *args, **kwargs: self.log.serve(*args, **kwargs)))
+        self.client = Syllecta("http://cluster.invalid", api_key=self._testMethodName)
+
+    def tearDown(self) -> None:
+        for report in self.client._transport.pending_reports():
+            report.cancelled = True
+
+    def start(self, count: int, *, size: int = 1, seconds: float = 0) -> None:
+        @self.client.once("import", key=lambda key: key)
+        async def job(key: int) -> str:
+            await asyncio.sleep(seconds)
+            return "x" * size
+
+        for _ in range(count):
+            self.jobs.append(asyncio.create_task(job(len(self.jobs))))
+
+    async def turn(self, awaited: Awaitable[Any]) -> Any:
+        """Moves the clock until awaited is done. Before each tick, the loop and the client's thread take several turns."""
+        future = asyncio.ensure_future(awaited)
+        loop = asyncio.get_running_loop()
+        turned = asyncio.Event()
+        while True:
+            for _ in range(4):
+                turned.clear()
+                reactor().soon(lambda: loop.call_soon_threadsafe(turned.set))
+                await turned.wait()
+            if future.done():
+                return future.result()
+            self.assertLess(self.elapsed, 600, "the calls never end")
+            self.elapsed += TICK_SECONDS
+
+    async def errors(self) -> list[Exception]:
+        outcomes = await self.turn(asyncio.gather(*self.jobs, return_exceptions=True))
+        return [outcome for outcome in outcomes if isinstance(outcome, Exception)]
+
+    async def want_all_done(self) -> None:
+        errors = await self.errors()
+        self.assertEqual(len(errors), 0, errors[:1])
+
+    async def test_a_burst_with_batched_results_completes(self) -> None:
+        self.start(1500, size=8000)
+        await self.want_all_done()
+
+    async def test_a_burst_with_slow_work_completes(self) -> None:
+        self.start(1500, size=8000, seconds=2)
+        await self.want_all_done()
+
+    async def test_a_burst_with_large_results_completes(self) -> None:
+        self.start(300, size=20_000)
+        await self.want_all_done()
+
+    async def test_old_claims_are_shed_in_a_surge_and_the_line_is_gone_soon_after_it(self) -> None:
+        for second in range(90):
+            self.start(200 if second < 60 else 10, size=4000)
+            await self.turn(asyncio.sleep(1))
+        ended = self.elapsed
+        errors = await self.errors()
+        self.assertEqual({(type(error), error.code) for error in errors}, {(Unavailable, "busy")})
+        self.assertLess(self.elapsed - ended, 5)
+
+    async def test_a_claim_that_is_cancelled_in_the_line_is_never_sent(self) -> None:
+        self.log.script = lambda kind, fields: BUSY if self.elapsed < 3 else GRANTED
+        self.start(CROWD)
+        with self.assertRaises(TimeoutError):
+            await self.turn(asyncio.wait_for(self.client.aclaim("s", "cancelled"), 1))
+        self.assertLess(self.elapsed, 2)
+        await self.want_all_done()
+        self.assertEqual(self.log.keys("claim").count("cancelled"), 0)
+
+    async def test_a_burst_fails_in_time_during_an_outage(self) -> None:
+        self.log.script = lambda kind, fields: {"status": 503, "code": "no_leader"}
+        self.start(2 * CROWD)
+        self.assertEqual(len(await self.errors()), 2 * CROWD)
+        self.assertLess(self.elapsed, 16)
+
+    async def test_a_save_that_gets_no_slot_goes_on_in_the_background(self) -> None:
+        self.log.script = lambda kind, fields: None if kind == "save" else GRANTED
+        self.start(40, size=33_000)
+        self.assertEqual([type(error) for error in await self.errors()], [OutcomeUnknown] * 40)
+        self.log.script = lambda kind, fields: GRANTED
+        self.log.requests.clear()
+        await self.turn(self.client.aflush())
+        self.assertEqual(len(set(self.log.keys("save"))), 40)
+
+    async def test_held_locks_are_not_limited(self) -> None:
+        claims = await self.turn(asyncio.gather(*(self.client.aclaim("s", key) for key in range(CROWD))))
+        self.assertTrue(all(claim.lock for claim in claims))
+
+    async def test_the_wait_for_a_slot_does_not_use_up_the_wait_for_a_holder(self) -> None:
+        def script(kind: str, fields: Fields) -> Fields:
+            if kind == "claim" and fields["scope"] == "contended":
+                return GRANTED if "waitMs" in fields else IN_PROGRESS
+            return BUSY if self.elapsed < 5 else GRANTED
+
+        async def contend() -> None:
+            async with self.client.lock("contended", "k", wait=3):
+                pass
+
+        self.log.script = script
+        self.start(CROWD)
+        await self.turn(contend())
+        await self.want_all_done()
+
+    async def test_only_the_claim_of_a_batch_that_gets_busy_is_repeated(self) -> None:
+        self.log.script = lambda kind, fields: BUSY if fields["key"] == "1" and self.elapsed < 1 else GRANTED
+        self.start(2)
+        await self.want_all_done()
+        self.assertEqual(self.log.keys("claim"), ["0", "1", "1"])
+
+    async def withdrawn_after(self, first: Fields | None) -> set[str]:
+        """Lets two claims get first, and then busy. Returns the keys that the client reads to withdraw them."""
+
+        def script(kind: str, fields: Fields) -> Fields | None:
+            if kind != "claim":
+                return {"state": "absent"}
+            return first if len(self.log.requests) <= 2 else BUSY
+
+        self.log.script = script
+        self.start(2)
+        self.assertEqual([error.code for error in await self.errors()], ["busy", "busy"])
+        await self.turn(self.client.aflush())
+        return set(self.log.keys("read"))
+
+    async def test_a_claim_that_only_got_busy_is_not_withdrawn(self) -> None:
+        self.assertEqual(await self.withdrawn_after(BUSY), set())
+
+    async def test_a_repeated_claim_that_ends_in_busy_is_withdrawn(self) -> None:
+        self.assertEqual(await self.withdrawn_after({"status": 503, "code": "outcome_unknown"}), {"0", "1"})
+
+    async def test_a_hedged_claim_that_ends_in_busy_is_withdrawn(self) -> None:
+        self.assertEqual(await self.withdrawn_after(None), {"0", "1"})
