@@ -204,6 +204,20 @@ test("only the claim of a batch that gets busy is repeated", async (t) => {
   assert.deepEqual(claimed.sort(), ["0", "1", "1"])
 })
 
+test("a claim is not repeated after busy if its caller has left", async (t) => {
+  const jobs = new Import(t)
+  const abort = new AbortController()
+  let claims = 0
+  jobs.script = () => {
+    claims++
+    abort.abort()
+    return busy
+  }
+  jobs.start(2, () => 1, { signal: abort.signal })
+  await jobs.turn(sleep(5000))
+  assert.equal(claims, 2)
+})
+
 for (const { name, first, withdrawn } of [
   { name: "a claim that only got busy is not withdrawn", first: () => busy, withdrawn: 0 },
   { name: "a repeated claim that ends in busy is withdrawn", first: () => Promise.reject(new Error("reset")), withdrawn: 2 },

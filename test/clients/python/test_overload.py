@@ -180,6 +180,14 @@ class Overload(unittest.IsolatedAsyncioTestCase):
         await self.want_all_done()
         self.assertEqual(self.log.keys("claim"), ["0", "1", "1"])
 
+    async def test_a_claim_of_a_batch_is_not_repeated_after_busy_if_its_caller_has_left(self) -> None:
+        self.log.script = lambda kind, fields: BUSY if self.elapsed < 1 else GRANTED
+        self.start(2)
+        await self.turn(asyncio.sleep(0.5))
+        self.jobs[0].cancel()
+        await self.turn(asyncio.sleep(5))
+        self.assertEqual(self.log.keys("claim"), ["0", "1", "1"])
+
     async def withdrawn_after(self, first: Fields | None) -> set[str]:
         """Lets two claims get first, and then busy. Returns the keys that the client reads to withdraw them."""
 

@@ -23,7 +23,7 @@ export interface Call {
   /** Asks each server once, without a pause. The caller decides when to try again. */
   oneRound?: boolean
   signal?: Signal
-  /** Ends the call only if nothing was sent yet. */
+  /** Ends the call only if nothing was sent yet, or before a retry after `busy`. */
   unsentSignal?: Signal
   /** Is called when an attempt without a response may have been applied. */
   onDoubt?: () => void

@@ -194,6 +194,8 @@ export class Transport {
           const pauseMs = pauseAfter((failure = error), failures++, count)
           pauseEnds = !call.oneRound ? now() + pauseMs : failures < count ? began : Infinity
         }
+        // An overloaded cluster grants few locks, so none should go to a caller that has left.
+        if (failure?.code === "busy" && !open.size) call.unsentSignal?.throwIfAborted()
         if (failure && !open.size && Math.max(now(), pauseEnds) >= deadline) {
           if (failure.code === "rate_limited") throw failure
           throw new SyllectaError("unavailable", `the cluster is unavailable: ${failure.message}`, { retryAfterMs: failure.retryAfterMs, cause: failure })

@@ -104,7 +104,7 @@ class Batcher:
                 operation = queue.popleft()
                 if operation.done:
                     continue
-                if operation.unwanted and operation.kind == b"claim" and not operation.tried:
+                if operation.unwanted and operation.kind == b"claim" and (not operation.tried or _got_busy(operation)):
                     operation.timer.cancel()
                     operation.fail(Unavailable("the caller stopped waiting"))
                     continue
@@ -183,6 +183,11 @@ class Batcher:
                 self._reactor.call_at(again, functools.partial(self.add, operation))
                 return
         operation.fail(problem)
+
+
+def _got_busy(operation: Operation) -> bool:
+    """An overloaded cluster grants few locks, so none should go to a caller that has left."""
+    return isinstance(operation.error, Unavailable) and operation.error.code == "busy"
 
 
 def _expire(operation: Operation) -> None:
