@@ -218,6 +218,28 @@ test("a claim is not repeated after busy if its caller has left", async (t) => {
   assert.equal(claims, 2)
 })
 
+for (const { name, request, takesMs, copied } of [
+  { name: "a slow save is sent only once", request: "complete", takesMs: 2500, copied: false },
+  { name: "a save is still hedged if the node stays silent", request: "complete", takesMs: 4000, copied: true },
+  { name: "a slow renewal is still hedged", request: "renew", takesMs: 2500, copied: true },
+] as const) {
+  test(`after busy, ${name}`, async (t) => {
+    const jobs = new Import(t)
+    let claims = 0
+    let requests = 0
+    jobs.script = (kind) => {
+      if (kind === "claim") return ++claims === 2 ? busy : granted
+      requests++
+      return sleep(takesMs).then(() => granted)
+    }
+    const held = jobs.client.claim("s", "held")
+    await jobs.turn(held)
+    const { lock } = await held
+    await jobs.turn(Promise.all([jobs.client.claim("s", "rejected"), sleep(tickMs).then(() => lock[request]())]))
+    assert.equal(requests > 1, copied, `${requests} requests`)
+  })
+}
+
 for (const { name, first, withdrawn } of [
   { name: "a claim that only got busy is not withdrawn", first: () => busy, withdrawn: 0 },
   { name: "a repeated claim that ends in busy is withdrawn", first: () => Promise.reject(new Error("reset")), withdrawn: 2 },

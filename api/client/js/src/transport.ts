@@ -23,6 +23,8 @@ const uploadBytesPerMs = 250
 /** How long a claim waits before its node is probed. Most have their response by then. */
 const firstProbeMs = 500
 const maxRedirects = 3
+/** How long the cluster counts as overloaded after a `busy`. That is the longest pause before a rejected claim is repeated. */
+const overloadMemoryMs = 3000
 
 export interface ClientOptions {
   /** The URLs of the nodes, as a list or separated by commas. The default is SYLLECTA_SERVER, or else http://localhost:4000. */
@@ -60,6 +62,7 @@ export class Transport {
   readonly #silence = new Silence()
   readonly #intake = new Intake()
   #preferred = 0
+  #overloadedUntil = -Infinity
 
   constructor(options: ClientOptions) {
     const servers = options.servers ?? env("SYLLECTA_SERVER") ?? defaultServer
@@ -187,6 +190,7 @@ export class Transport {
         for (const [attempt, error] of failed.splice(0)) {
           open.delete(attempt)
           if (!(error instanceof SyllectaError)) throw error
+          if (error.code === "busy") this.#overloadedUntil = now() + overloadMemoryMs
           if (maybeApplied(error)) call.onDoubt?.()
           if (!isTemporary(error) || (call.doubt && isGatewayFault(error))) throw error
           if (error.status === undefined && this.#preferred === attempt.at) this.#preferred = (attempt.at + 1) % count
@@ -202,7 +206,9 @@ export class Transport {
         }
 
         const from = now()
-        const checks = [...open].map((attempt) => this.#check(attempt))
+        // An overloaded cluster is slow, and copies of the requests would keep it so. Only a renewal cannot afford to wait.
+        const holdsBack = from < this.#overloadedUntil && call.kind !== "renew" && !call.waitMs
+        const checks = [...open].map((attempt) => (holdsBack ? { overdue: false, againAt: this.#overloadedUntil } : this.#check(attempt)))
         const patient = checks.some(({ overdue }) => !overdue) || Boolean(call.doubt && open.size)
         const at = patient || from < pauseEnds || (open.size && from >= deadline) ? undefined : this.#choose(next, [...open])
         if (at !== undefined) {
