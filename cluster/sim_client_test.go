@@ -118,7 +118,12 @@ func simComplete(key string, token fsm.Token) fsm.Complete {
 
 // propose makes a call on a node and notes it in the journal.
 func (c *simCluster) propose(s *simNode, timeout time.Duration, cmd fsm.Command, wait time.Duration) *simOp {
-	o := &simOp{command: cmd, id: propose.RecordOf(cmd), wait: wait, call: time.Now()}
+	return c.proposeCall(s, timeout, Call{Command: cmd, Wait: wait})
+}
+
+func (c *simCluster) proposeCall(s *simNode, timeout time.Duration, call Call) *simOp {
+	cmd := call.Command
+	o := &simOp{command: cmd, id: propose.RecordOf(cmd), wait: call.Wait, call: time.Now()}
 	n := s.process.Load()
 	if n == nil {
 		o.err, o.ret = ErrClosed, o.call
@@ -133,7 +138,7 @@ func (c *simCluster) propose(s *simNode, timeout time.Duration, cmd fsm.Command,
 	case fsm.Claim, fsm.Complete, fsm.Release:
 		decide = n.Claim
 	}
-	results, o.receipt, o.err = decide(ctx, Call{Command: cmd, Wait: wait})
+	results, o.receipt, o.err = decide(ctx, call)
 	o.ret = time.Now()
 	if o.err == nil {
 		o.result = results[0]

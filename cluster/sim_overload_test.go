@@ -62,7 +62,7 @@ func (j *simJobs) ofNewTenant(slug string) *simJobs {
 }
 
 func (j *simJobs) send(cmd fsm.Command) *simOp {
-	return j.c.propose(j.leader, simRequestTimeout, cmd, 0)
+	return j.c.proposeCall(j.leader, simRequestTimeout, Call{Command: cmd, Patient: true})
 }
 
 // offer starts jobs at a multiple of the capacity.
@@ -224,9 +224,30 @@ func TestSimBearableLoadIsNotRejected(t *testing.T) {
 			setFlush(simThrottledFlush, j.leader)
 			j.offer(0.9, 30*time.Second)
 		},
-		"the jobs of three seconds at once": func(j *simJobs) { j.offer(300, 10*time.Millisecond) },
-		"500 workers without a pause": func(j *simJobs) {
-			for range 500 {
+		"the jobs of seven seconds at once": func(j *simJobs) { j.offer(700, 10*time.Millisecond) },
+		"a burst beside locks that save nothing": func(j *simJobs) {
+			j.offer(200, 10*time.Millisecond)
+			for i := range 1000 {
+				for k := range 6 {
+					lock := simClaim(fmt.Sprint(i, "/", k), "owner", time.Second)
+					lock.ID.Scope = "locks"
+					j.running.Go(func() { j.send(lock) })
+				}
+				j.running.Go(j.run)
+				time.Sleep(20 * time.Millisecond)
+			}
+		},
+		"five rivals for each key": func(j *simJobs) {
+			for i := range 1000 {
+				for rival := range 5 {
+					j.running.Go(func() { j.send(simClaim(fmt.Sprint("contested-", i), fmt.Sprint(rival), time.Minute)) })
+				}
+				j.running.Go(j.run)
+				time.Sleep(20 * time.Millisecond)
+			}
+		},
+		"1,000 workers without a pause": func(j *simJobs) {
+			for range 1000 {
 				j.running.Go(func() {
 					for range 10 {
 						j.run()

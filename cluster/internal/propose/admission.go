@@ -21,14 +21,15 @@ func (p *Proposer) ProposePaced(ctx context.Context, calls []Call, isNew func(fs
 
 	var claims []newClaim
 	for i, c := range calls {
-		if claim, ok := c.Command.(fsm.Claim); ok && isNew(claim) {
-			claims = append(claims, newClaim{at: i, attempt: attempt{claim.ID, claim.Owner}})
+		if claim, ok := c.Command.(fsm.Claim); ok && !p.isInFlight(claim.ID) && isNew(claim) {
+			claims = append(claims, newClaim{at: i, id: claim.ID})
 		}
 	}
 	if len(claims) == 0 {
 		return p.Propose(ctx, calls)
 	}
-	d := p.pacer.admit(time.Now(), claims)
+	patient := len(calls) == 1 && calls[0].Patient
+	d := p.pacer.admit(time.Now(), claims, patient)
 	defer p.pacer.forget(d.admitted)
 	if len(d.rejected) > 0 {
 		p.cfg.Rejected.Inc()
@@ -43,6 +44,19 @@ func (p *Proposer) ProposePaced(ctx context.Context, calls []Call, isNew func(fs
 		return nil, Receipt{}, ErrOverloaded
 	}
 	return p.proposeWithout(ctx, calls, d.rejected)
+}
+
+// isInFlight reports whether an entry without a known outcome concerns the record. A claim may repeat one in that entry, and
+// must then learn its outcome.
+func (p *Proposer) isInFlight(id fsm.RecordID) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, b := range p.batches {
+		if slices.ContainsFunc(b.calls, func(c *pendingCall) bool { return c.id == id }) {
+			return true
+		}
+	}
+	return false
 }
 
 // proposeWithout proposes the calls, except for those at the given indexes, which must be in ascending order.

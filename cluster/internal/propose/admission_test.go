@@ -86,6 +86,19 @@ func TestCopyOfAQueuedClaimIsNotRejected(t *testing.T) {
 	})
 }
 
+func TestRepetitionOfAClaimInFlightIsNotRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSlowBench(t)
+		original := b.enqueue(Call{Command: claimOf("x")})
+		inFlight := b.p.nextBatch()
+		b.leave(original, ErrOutcomeUnknown)
+		b.paced(claimOf("a"), claimOf("b"), claimOf("c"), claimOf("d"), claimOf("e"))
+		repeated := b.paced(claimOf("x"))
+		b.apply(inFlight)
+		b.wantOutcomes(repeated, fsm.Granted)
+	})
+}
+
 func TestClaimWaitsForItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newSlowBench(t)

@@ -1,6 +1,7 @@
 package propose
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -15,6 +16,10 @@ const (
 	maxCredit = maxQueuedBytes / maxBatchBytes / 4
 	// maxClaimDelay is how long a claim may wait for its turn. A claim that would wait longer is rejected at once.
 	maxClaimDelay = 2 * time.Second
+	// maxPatientDelay replaces it for a Patient call, and still leaves time for the queue within the default request timeout.
+	// Each such call holds a connection, which saves need too. So it applies only below maxPatientClaims pending claims.
+	maxPatientDelay  = 6 * time.Second
+	maxPatientClaims = 2048
 	// overloadLasts is how long after a rejection a tenant's claims do not wait. Waiting absorbs a burst, but under lasting
 	// overload it would only make every job slower. This time exceeds the pause between the clients' retries.
 	overloadLasts = 4 * time.Second
@@ -42,37 +47,37 @@ type pacer struct {
 	totalDebt float64                  // the sum over accounts
 	repaidAt  time.Time
 	// pending counts the claims that the method admit has let in, and that have no result yet.
-	pending map[attempt]int
+	pending map[fsm.RecordID]int
+	// rejectedAt has the latest rejection of each tenant, for at least overloadLasts.
+	rejectedAt map[fsm.TenantID]time.Time
 }
 
 type account struct {
 	debt float64
 	// unmatched is how much of the debt has been repaid by time since the last commit. Finished jobs repay only what exceeds it.
-	unmatched  float64
-	rejectedAt time.Time
-}
-
-// attempt identifies a claim and its repetitions.
-type attempt struct {
-	id    fsm.RecordID
-	owner string
+	unmatched float64
 }
 
 // newClaim is a claim that would get a new lock.
 type newClaim struct {
 	at int // the index among the calls
-	attempt
+	id fsm.RecordID
 }
 
 // decision says what becomes of the new claims of one proposal.
 type decision struct {
-	admitted []attempt
+	admitted []fsm.RecordID
 	wait     time.Duration // until the turn of the admitted claims
 	rejected []int         // indexes among the calls, ascending
 }
 
 func newPacer() *pacer {
-	return &pacer{costs: newJobCosts(), accounts: make(map[fsm.TenantID]account), pending: make(map[attempt]int)}
+	return &pacer{
+		costs:      newJobCosts(),
+		accounts:   make(map[fsm.TenantID]account),
+		pending:    make(map[fsm.RecordID]int),
+		rejectedAt: make(map[fsm.TenantID]time.Time),
+	}
 }
 
 // reset forgets what the pacer has observed, which says little about this node's next term as leader.
@@ -122,38 +127,41 @@ func (p *pacer) admitAll(now time.Time, calls []Call) bool {
 
 // admit decides about the new claims of one tenant, of which there must be at least one. The caller passes the admitted ones
 // to forget when they have their results.
-func (p *pacer) admit(now time.Time, claims []newClaim) (d decision) {
+func (p *pacer) admit(now time.Time, claims []newClaim, patient bool) (d decision) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	tenant := claims[0].id.Tenant
-	limit := p.limit(now, tenant)
-	d.wait = p.timeToTurn(tenant)
+	maxDelay := maxClaimDelay
+	if patient && len(p.pending) < maxPatientClaims {
+		maxDelay = maxPatientDelay
+	}
+	limit := p.limit(now, tenant, maxDelay)
+	d.wait = min(p.timeToTurn(tenant), maxDelay)
 	for _, c := range claims {
 		switch {
-		case p.pending[c.attempt] > 0: // a repetition must learn the outcome of the original, and costs nothing
+		case p.pending[c.id] > 0: // a repetition or a rival of an admitted claim starts no further job
 		case p.accounts[tenant].debt < limit:
-			p.charge(tenant, p.costs.ofScopeOrTenant(c.id))
+			p.charge(tenant, p.costOf(c.id))
 		default:
 			d.rejected = append(d.rejected, c.at)
 			continue
 		}
-		p.pending[c.attempt]++
-		d.admitted = append(d.admitted, c.attempt)
+		p.pending[c.id]++
+		d.admitted = append(d.admitted, c.id)
 	}
-	if a, ok := p.accounts[tenant]; ok && len(d.rejected) > 0 {
-		a.rejectedAt = now
-		p.accounts[tenant] = a
+	if len(d.rejected) > 0 {
+		p.rejectedAt[tenant] = now
 	}
 	return d
 }
 
-func (p *pacer) forget(admitted []attempt) {
+func (p *pacer) forget(admitted []fsm.RecordID) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, a := range admitted {
-		p.pending[a]--
-		if p.pending[a] == 0 {
-			delete(p.pending, a)
+	for _, id := range admitted {
+		p.pending[id]--
+		if p.pending[id] == 0 {
+			delete(p.pending, id)
 		}
 	}
 }
@@ -170,6 +178,7 @@ func (p *pacer) noteCommit(now time.Time, took time.Duration, calls []*pendingCa
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.commits.add(took)
+	maps.DeleteFunc(p.rejectedAt, func(_ fsm.TenantID, at time.Time) bool { return now.Sub(at) >= overloadLasts })
 	p.repayByTime(now)
 	if len(p.accounts) == 0 {
 		return
@@ -220,15 +229,24 @@ func (p *pacer) charge(tenant fsm.TenantID, amount float64) {
 	}
 }
 
+// costOf returns the expected cost of a job. A scope without results may be new, or may have locks that never save anything.
+// So its jobs are free, unless the queue shows that the tenant's costs are underestimated.
+func (p *pacer) costOf(id fsm.RecordID) float64 {
+	if p.pressures[id.Tenant] > 0 {
+		return p.costs.ofScopeOrTenant(id)
+	}
+	return p.costs.ofScope(id)
+}
+
 // limit returns the debt from which a tenant's claims are rejected.
-func (p *pacer) limit(now time.Time, tenant fsm.TenantID) float64 {
+func (p *pacer) limit(now time.Time, tenant fsm.TenantID, maxDelay time.Duration) float64 {
 	switch {
 	case p.speed(tenant) == 0:
 		return 0
-	case now.Sub(p.accounts[tenant].rejectedAt) < overloadLasts:
+	case now.Sub(p.rejectedAt[tenant]) < overloadLasts:
 		return p.shareOf(tenant, p.credit())
 	default:
-		return p.shareOf(tenant, p.credit()+p.entriesIn(maxClaimDelay))
+		return p.shareOf(tenant, p.credit()+p.entriesIn(maxDelay))
 	}
 }
 
@@ -236,7 +254,7 @@ func (p *pacer) limit(now time.Time, tenant fsm.TenantID) float64 {
 func (p *pacer) timeToTurn(tenant fsm.TenantID) time.Duration {
 	excess := max(0, p.accounts[tenant].debt-p.shareOf(tenant, p.credit()))
 	wait := excess * float64(len(p.accounts)) * float64(p.commits.usual())
-	return min(time.Duration(wait), maxClaimDelay)
+	return time.Duration(wait)
 }
 
 // shareOf returns a tenant's part of a total debt: what the other tenants leave, but at least an equal share.

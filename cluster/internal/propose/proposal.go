@@ -16,6 +16,8 @@ type Call struct {
 	// arrival. The wait ends when the claim is granted, the record is completed, the leader changes, or this time has
 	// passed. Wait is capped at MaxWait; 0 means no wait.
 	Wait time.Duration
+	// Patient says that the caller of a Claim may not retry. Under overload, such a claim waits longer before it is rejected.
+	Patient bool
 }
 
 // Receipt identifies the log entry that applied a call.

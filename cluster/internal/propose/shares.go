@@ -13,7 +13,7 @@ func (l load) plus(other load) load { return load{l.calls + other.calls, l.bytes
 func (l load) minus(other load) load { return load{l.calls - other.calls, l.bytes - other.bytes} }
 
 // lane is the part of a tenant's calls that keeps its order in the queue. Each lane is served like a tenant of its own. So a
-// flood of webhooks cannot keep results from being saved, and a backlog of saves cannot let a lease expire.
+// flood of webhooks cannot keep results from being saved, and a request that only renews leases overtakes a backlog of saves.
 type lane struct {
 	tenant  fsm.TenantID
 	traffic traffic
