@@ -122,6 +122,8 @@ func (n *counts) failed() (sum int64) {
 	return sum
 }
 
+func (n *counts) mostFailed() bool { return n.failed() > n.served }
+
 // faults returns the failures that overload does not explain.
 func (n *counts) faults() int64 { return n.failed() - n.byOrigin[Overload] }
 

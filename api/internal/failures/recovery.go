@@ -15,11 +15,32 @@ import (
 // no alert begins more than a minute after an incident.
 const recoveryTime = 30 * time.Second
 
-// recovered reports whether most requests have succeeded in each of the latest periods, over at least recoveryTime.
-func (h *history) recovered() bool {
+// course is how an incident has developed. An incident lasts while most requests in the window have failed.
+type course int
+
+const (
+	ongoing course = iota
+	recovered
+	// relapsed is final, so that a route that keeps failing, with short breaks, still raises the alert.
+	relapsed
+)
+
+func (h *history) updateCourse() {
+	switch {
+	case !h.mostFailed():
+		h.course = ongoing
+	case h.course == ongoing && h.lately(func(n *counts) bool { return !n.mostFailed() }):
+		h.course = recovered
+	case h.course == recovered && h.lately((*counts).mostFailed):
+		h.course = relapsed
+	}
+}
+
+// lately reports whether a condition holds for each of the latest periods, over at least recoveryTime.
+func (h *history) lately(holds func(*counts) bool) bool {
 	latest := h.periods[len(h.periods)-1].start
 	for _, p := range slices.Backward(h.periods) {
-		if p.failed() >= p.served {
+		if !holds(&p.counts) {
 			return false
 		}
 		if latest.Sub(p.start) >= recoveryTime {
@@ -27,6 +48,14 @@ func (h *history) recovered() bool {
 		}
 	}
 	return false
+}
+
+// isFailing reports whether an incident is under way. After a recovery, only the latest period counts.
+func (h *history) isFailing() bool {
+	if h.course == recovered {
+		return h.periods[len(h.periods)-1].mostFailed()
+	}
+	return h.mostFailed()
 }
 
 // outage is a time in which the node had no leader. It is zero if there is none to forget.

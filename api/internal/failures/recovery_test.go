@@ -99,3 +99,17 @@ func TestLastingFailureOfOneRoutePages(t *testing.T) {
 		})
 	}
 }
+
+func TestRecurringFailurePages(t *testing.T) {
+	t.Parallel()
+	firedAt, _ := play(func(w *Watch, at time.Duration) {
+		if at%(5*time.Minute) < 250*time.Second {
+			w.Route("a").Failed(1, "internal", Tenant)
+		} else {
+			w.Route("a").Served(1)
+		}
+	})
+	if firedAt == 0 {
+		t.Error("the alert never fired, want a page")
+	}
+}

@@ -36,6 +36,7 @@ type history struct {
 	servedTenant, failedTenant fsm.TenantID
 
 	lastFailure time.Time
+	course      course
 	periods     []periodCounts
 	counts      // the sum of periods
 }
@@ -95,6 +96,7 @@ func (r *watchedRoute) advance(now time.Time) {
 	}
 	for group, h := range r.histories {
 		h.forgetOld(now)
+		h.updateCourse()
 		if len(h.periods) == 0 {
 			delete(r.histories, group)
 		}
@@ -126,7 +128,7 @@ func (h *history) forgetOld(now time.Time) {
 func (r *watchedRoute) affected() (affected []*history) {
 	var failed int64
 	for _, h := range r.histories {
-		if h.failed() > h.served && !h.recovered() {
+		if h.isFailing() {
 			affected = append(affected, h)
 			failed += h.failed()
 		}
