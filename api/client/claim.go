@@ -208,7 +208,7 @@ func (r *claimRequest) failsOpenAfter(err error) bool {
 // wait, except with AtMostOnce.
 func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
 	// Only the first round needs a slot. A later one may wait for a lock, and would block the holder's nested calls.
-	first, err := c.intake.enterClaim(ctx, c.timeout)
+	first, err := c.intake.enterClaim(ctx, c.retryTime())
 	if err != nil {
 		return Claim{}, err
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"net/http"
@@ -31,6 +32,7 @@ const (
 type intake struct {
 	mu            sync.Mutex
 	claims, saves line
+	peak          int  // the most claims that have waited since their line was last empty
 	shedding      bool // claims have been shed since their line was last empty
 }
 
@@ -38,10 +40,12 @@ type intake struct {
 type line struct {
 	capacity, used int
 	waiting        list.List // of *waiter
+	nested         list.List // the claims of running work, which go first and are never shed
 	movedAt        time.Time // when a call that this line waits for last succeeded
 }
 
 type waiter struct {
+	queue   *list.List
 	weight  int
 	arrived time.Time
 	done    chan error // receives one value when the waiter leaves the line: nil if it has got its slot
@@ -54,6 +58,9 @@ type slot struct {
 	// spent is the part of the wait that counts toward the call's timeout.
 	spent time.Duration
 }
+
+// underLock is a context key that marks the work of a lock's holder.
+type underLock struct{}
 
 func newIntake() *intake {
 	return &intake{claims: line{capacity: maxClaimsUnderWay}, saves: line{capacity: maxSaveBytesUnderWay}}
@@ -76,14 +83,17 @@ func (in *intake) enterSave(ctx context.Context, bytes int, timeout time.Duratio
 
 func (in *intake) enter(ctx context.Context, l *line, weight int, timeout time.Duration) (slot, error) {
 	in.mu.Lock()
-	if l.waiting.Len() == 0 && in.isOpen(l) {
+	if l.first() == nil && in.isOpen(l) {
 		l.used += weight
 		in.mu.Unlock()
 		return slot{line: l, weight: weight}, nil
 	}
-	w := &waiter{weight: weight, arrived: time.Now(), done: make(chan error, 1)}
-	place := l.waiting.PushBack(w)
-	if l == &in.claims {
+	w := &waiter{queue: &l.waiting, weight: weight, arrived: time.Now(), done: make(chan error, 1)}
+	if l == &in.claims && ctx.Value(underLock{}) != nil {
+		w.queue = &l.nested
+	}
+	place := w.queue.PushBack(w)
+	if w.queue == &in.claims.waiting {
 		in.shedClaims(w.arrived, max(timeout, callTimeout))
 	}
 	in.mu.Unlock()
@@ -98,12 +108,12 @@ func (in *intake) enter(ctx context.Context, l *line, weight int, timeout time.D
 			}
 			return slot{line: l, weight: weight, spent: in.stuckFor(l, w)}, nil
 		case <-ctx.Done():
-			in.giveUp(l, place, &Error{Problem: types.Problem{Title: "stopped waiting behind earlier requests"}, Err: context.Cause(ctx)})
+			in.giveUp(place, &Error{Problem: types.Problem{Title: "stopped waiting behind earlier requests"}, Err: context.Cause(ctx)})
 		case <-timer.C:
 			if left := timeout - in.stuckFor(l, w); left > 0 {
 				timer.Reset(left)
 			} else {
-				in.giveUp(l, place, &Error{Problem: types.Problem{Title: "timed out behind earlier requests, none of which succeeded"}})
+				in.giveUp(place, &Error{Problem: types.Problem{Title: "timed out behind earlier requests, none of which succeeded"}})
 			}
 		}
 	}
@@ -117,11 +127,11 @@ func (in *intake) stuckFor(l *line, w *waiter) time.Duration {
 }
 
 // giveUp ends a wait with err, unless it has ended already. Only the waiter's own goroutine calls it.
-func (in *intake) giveUp(l *line, place *list.Element, err error) {
+func (in *intake) giveUp(place *list.Element, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	if len(place.Value.(*waiter).done) == 0 {
-		l.endWait(place, err)
+		endWait(place, err)
 		in.advance()
 	}
 }
@@ -134,7 +144,7 @@ func (in *intake) leave(s slot, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
 	s.line.used -= s.weight
-	if in.claims.waiting.Len()+in.saves.waiting.Len() == 0 {
+	if in.claims.first() == nil && in.saves.first() == nil {
 		return
 	}
 	if !isInconclusive(err) {
@@ -154,31 +164,41 @@ func (in *intake) isOpen(l *line) bool {
 // advance gives the free slots to the waiters.
 func (in *intake) advance() {
 	for _, l := range [...]*line{&in.saves, &in.claims} {
-		for l.waiting.Len() > 0 && in.isOpen(l) {
-			first := l.waiting.Front()
+		for l.first() != nil && in.isOpen(l) {
+			first := l.first()
 			l.used += first.Value.(*waiter).weight
-			l.endWait(first, nil)
+			endWait(first, nil)
 		}
 	}
 	if in.claims.waiting.Len() == 0 {
 		in.shedding = false
+		in.peak = 0
 	}
 }
 
-// shedClaims is called when a claim arrives. If another has then waited for twice the timeout, the load is no burst, and the
-// line would keep growing. From then on, claims wait for only a third of the timeout, so that the line is gone soon after
+// shedClaims is called when a claim arrives. If the line still grows when a claim has waited for twice the timeout, the load
+// is no burst. From then on, claims wait for only a third of the timeout, so that the line is gone soon after
 // the overload.
 func (in *intake) shedClaims(now time.Time, timeout time.Duration) {
 	longestWait := func() time.Duration { return now.Sub(in.claims.waiting.Front().Value.(*waiter).arrived) }
-	if longestWait() > 2*timeout {
+	grows := in.claims.waiting.Len() > in.peak
+	in.peak = max(in.peak, in.claims.waiting.Len())
+	if grows && longestWait() > 2*timeout {
 		in.shedding = true
 	}
 	for in.shedding && longestWait() > timeout/3 { // never true for the new claim
-		in.claims.endWait(in.claims.waiting.Front(), &Error{RetryAfter: time.Second, Problem: types.Problem{
+		endWait(in.claims.waiting.Front(), &Error{RetryAfter: time.Second, Problem: types.Problem{
 			Status: http.StatusServiceUnavailable, Code: "busy",
 			Title: "this client starts jobs faster than the cluster completes them; the claim was not sent",
 		}})
 	}
 }
 
-func (l *line) endWait(place *list.Element, err error) { l.waiting.Remove(place).(*waiter).done <- err }
+// first returns the waiter whose turn is next, or nil.
+func (l *line) first() *list.Element { return cmp.Or(l.nested.Front(), l.waiting.Front()) }
+
+func endWait(place *list.Element, err error) {
+	w := place.Value.(*waiter)
+	w.queue.Remove(place)
+	w.done <- err
+}

@@ -63,6 +63,7 @@ func (j *importJobs) start(count int) {
 func (j *importJobs) wantResultsSaved(t *testing.T) {
 	t.Helper()
 	j.running.Wait()
+	time.Sleep(time.Minute) // the server may still be working on hedged copies
 	if got := j.unsaved.Load(); got != 0 {
 		t.Errorf("%d jobs ran and then failed, want none", got)
 	}
@@ -74,7 +75,7 @@ func TestBurstCompletes(t *testing.T) {
 		jobs, bytes int
 		work        time.Duration
 	}{
-		"batched results": {1500, 8000, 0},
+		"batched results": {3000, 8000, 0},
 		"slow work":       {1500, 8000, 2 * time.Second},
 		"large results":   {600, 20_000, 0},
 	} {
@@ -82,6 +83,8 @@ func TestBurstCompletes(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				j := &importJobs{client: throttledLog().client(t), bytes: c.bytes, work: c.work}
 				j.start(c.jobs)
+				time.Sleep(2*callTimeout + time.Second)
+				j.start(1) // ordinary traffic does not make it a surge
 				j.wantResultsSaved(t)
 				if got := j.refused.Load(); got != 0 {
 					t.Errorf("%d claims failed, want none", got)
@@ -161,5 +164,25 @@ func TestBurstOfNestedCallsCompletes(t *testing.T) {
 			})
 		}
 		inner.wantResultsSaved(t)
+	})
+}
+
+func TestNestedCallOvertakesABurst(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		j := &importJobs{client: throttledLog().client(t), bytes: 2000}
+		began := time.Now()
+		_, err := Once(t.Context(), j.client, "outer", "1", func(ctx context.Context, _ *Lock) (int, error) {
+			j.start(5000)
+			synctest.Wait()
+			return 1, j.run(ctx)
+		})
+		if err != nil {
+			t.Errorf("got %v, want success", err)
+		}
+		if took := time.Since(began); took > 25*time.Second {
+			t.Errorf("the job took %v, want far less than the burst's 45 s", took)
+		}
+		j.wantResultsSaved(t)
 	})
 }

@@ -248,20 +248,13 @@ func (l *Lock) whenEnded(f func()) {
 //
 // If the cluster gives no definite response, the client retries the save in the background for one lease, and for at least a
 // minute. See [Client.Flush].
-func (l *Lock) Complete(ctx context.Context, r types.Result) (err error) {
+func (l *Lock) Complete(ctx context.Context, r types.Result) error {
 	defer l.end()
 	l.kept.Store(true)
 	if err := checkJSON(r.Headers, r.Body); err != nil {
 		return err
 	}
-	slot := l.client.intake.enterSave(ctx, len(r.Body), l.client.timeout)
-	defer func() { l.client.intake.leave(slot, err) }()
-	if _, bounded := ctx.Deadline(); !bounded && slot.spent > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, l.client.timeout-slot.spent)
-		defer cancel()
-	}
-	return l.save(ctx, r)
+	return l.client.inSaveSlot(ctx, len(r.Body), func(ctx context.Context) error { return l.save(ctx, r) })
 }
 
 // CompleteFirst is like [Lock.Complete], but takes alternative results. It tries them in order, and moves on to the next one
@@ -281,7 +274,7 @@ func (l *Lock) CompleteFirst(ctx context.Context, results iter.Seq[types.Result]
 			return invalid
 		}
 		if left == nil {
-			err = l.put(ctx, l.client, r)
+			err = l.client.inSaveSlot(ctx, len(r.Body), func(ctx context.Context) error { return l.put(ctx, l.client, r) })
 			if refusesBody(err) {
 				continue
 			}

@@ -343,13 +343,17 @@ func (c *Client) retry(ctx context.Context, r *request, attempt func() error) er
 	}
 }
 
+// retryTime returns how long a call repeats its request.
+func (c *Client) retryTime() time.Duration {
+	if c.failFast {
+		return min(failFastTimeout, c.timeout)
+	}
+	return c.timeout
+}
+
 // retryDeadline returns the time after which a call that begins now starts no further attempt.
 func (c *Client) retryDeadline(ctx context.Context, r *request) time.Time {
-	timeout := c.timeout
-	if c.failFast {
-		timeout = min(failFastTimeout, c.timeout)
-	}
-	until := time.Now().Add(timeout + r.wait - r.spent)
+	until := time.Now().Add(c.retryTime() + r.wait - r.spent)
 	if deadline, bounded := ctx.Deadline(); bounded && deadline.Before(until) {
 		return deadline
 	}

@@ -86,6 +86,18 @@ func (l *Lock) saveValue(ctx context.Context, body []byte, encodeErr error) (kep
 	return false, unsaved(err)
 }
 
+// inSaveSlot calls save when it is the turn of a result of that size: see the type intake.
+func (c *Client) inSaveSlot(ctx context.Context, bytes int, save func(context.Context) error) (err error) {
+	slot := c.intake.enterSave(ctx, bytes, c.timeout)
+	defer func() { c.intake.leave(slot, err) }()
+	if _, bounded := ctx.Deadline(); !bounded && slot.spent > 0 {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, c.timeout-slot.spent)
+		defer cancel()
+	}
+	return save(ctx)
+}
+
 // notKept returns the result that is saved in place of a value that cannot be kept.
 func notKept(reason error) types.Result {
 	note := failureBody{ErrValueNotKept.Error() + ": " + cut(reason.Error(), maxReasonBytes), codeValueNotKept}

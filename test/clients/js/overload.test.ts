@@ -110,6 +110,17 @@ for (const { name, count, bytes, workMs } of [
   })
 }
 
+test("a late call sheds no burst, and a nested call overtakes it", async (t) => {
+  const jobs = new Import(t)
+  const outer = jobs.client.once("outer", "k", () => sleep(1000).then(() => jobs.client.once("inner", "k", () => 1)))
+  jobs.start(4000, () => "x".repeat(4000))
+  await jobs.turn(outer)
+  assert.ok(Date.now() < 30_000, `the outer job took ${Date.now()} ms`)
+  await jobs.turn(sleep(31_000 - Date.now()))
+  jobs.start(1, () => 1)
+  await jobs.wantAllDone()
+})
+
 test("old claims are shed in a surge, and the line is gone soon after it", async (t) => {
   const jobs = new Import(t)
   for (let second = 0; second < 90; second++) {

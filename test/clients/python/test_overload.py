@@ -122,6 +122,20 @@ class Overload(unittest.IsolatedAsyncioTestCase):
         self.start(300, size=20_000)
         await self.want_all_done()
 
+    async def test_a_late_call_sheds_no_burst_and_a_nested_call_overtakes_it(self) -> None:
+        @self.client.once("outer", key=lambda: "k")
+        async def outer() -> None:
+            await asyncio.sleep(1)
+            await self.client.aclaim("inner", "k")
+
+        running = asyncio.create_task(outer())
+        self.start(4000, size=4000)
+        await self.turn(running)
+        self.assertLess(self.elapsed, 30)
+        await self.turn(asyncio.sleep(31 - self.elapsed))
+        self.start(1)
+        await self.want_all_done()
+
     async def test_old_claims_are_shed_in_a_surge_and_the_line_is_gone_soon_after_it(self) -> None:
         for second in range(90):
             self.start(200 if second < 60 else 10, size=4000)

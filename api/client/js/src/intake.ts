@@ -1,6 +1,7 @@
 // How the client finishes started work before it starts more. The clients for Go and Python have the same rule and the same numbers.
 import { SyllectaError } from "./errors.js"
 import type { Signal } from "./halt.js"
+import { current } from "./held.js"
 import { blockedSince, now, onAbort, timeOut } from "./time.js"
 
 /** Enough for a full batch in flight, and for the next one. */
@@ -32,6 +33,7 @@ interface Waiter {
 /** Line is the state of one kind of call. Its waiters form a linked list, because shifting a long array is slow. */
 class Line {
   used = 0
+  waiting = 0
   /** When a call that this line waits for last succeeded. */
   movedAt = -Infinity
   #first?: Waiter
@@ -44,6 +46,7 @@ class Line {
   }
 
   push(waiter: Waiter): void {
+    this.waiting++
     if (this.#last) this.#last.next = waiter
     else this.#first = waiter
     this.#last = waiter
@@ -65,6 +68,10 @@ class Line {
 export class Intake {
   readonly #claims = new Line()
   readonly #saves = new Line()
+  /** The claims of running work go first, and are never shed. They take the slots of #claims. */
+  readonly #nested = new Line()
+  /** The most claims that have waited since their line was last empty. */
+  #peak = 0
   /** Claims have been shed since their line was last empty. */
   #shedding = false
 
@@ -76,6 +83,7 @@ export class Intake {
   enterClaim(timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
     if (this.#admitsClaim()) return this.#claims.take(1, 0)
     signal?.throwIfAborted()
+    if (current().length) return this.#wait(this.#nested, 1, timeoutMs, signal)
     this.#shedClaims(Math.max(timeoutMs, minSheddingTimeoutMs))
     return this.#wait(this.#claims, 1, timeoutMs, signal)
   }
@@ -107,17 +115,23 @@ export class Intake {
   /** #advance gives all free slots to the waiters, so a new call that finds a free slot overtakes nobody. */
   #advance(): void {
     while (this.#saves.first && this.#admitsSave()) this.#saves.first.admit()
+    while (this.#nested.first && this.#admitsClaim()) this.#nested.first.admit()
     while (this.#claims.first && this.#admitsClaim()) this.#claims.first.admit()
-    if (!this.#claims.first) this.#shedding = false
+    if (!this.#claims.first) {
+      this.#shedding = false
+      this.#peak = 0
+    }
   }
 
-  #wait(line: Line, weight: number, timeoutMs: number, signal?: Signal): Promise<Slot> {
+  #wait(queue: Line, weight: number, timeoutMs: number, signal?: Signal): Promise<Slot> {
+    const line = queue === this.#nested ? this.#claims : queue
     return new Promise((resolve, reject) => {
       let countsFrom = now()
       let cancelTimer: () => void
       const stuckMs = (): number => now() - Math.max(countsFrom, line.movedAt)
       const endWait = (): void => {
         waiter.hasLeft = true
+        queue.waiting--
         cancelTimer()
         stopListening()
       }
@@ -151,15 +165,18 @@ export class Intake {
       }
       const stopListening = onAbort(signal, giveUp)
       checkAfter(timeoutMs)
-      line.push(waiter)
+      queue.push(waiter)
     })
   }
 
   /**
-   * #shedClaims is called when a claim arrives. If another has then waited for twice the timeout, the load is no burst, and the line
-   * would keep growing. From then on, claims wait for only a third of the timeout, so that the line is gone soon after the overload.
+   * #shedClaims is called when a claim arrives. If the line still grows when a claim has waited for twice the timeout, the load is
+   * no burst. From then on, claims wait for only a third of the timeout, so that the line is gone soon after the overload.
    */
   #shedClaims(timeoutMs: number): void {
+    const grows = this.#claims.waiting > this.#peak
+    this.#peak = Math.max(this.#peak, this.#claims.waiting)
+    if (!grows && !this.#shedding) return
     for (let oldest = this.#claims.first; oldest; oldest = this.#claims.first) {
       const limitMs = this.#shedding ? timeoutMs / 3 : 2 * timeoutMs
       if (now() - oldest.arrivedAt <= limitMs) return

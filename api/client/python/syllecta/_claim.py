@@ -18,7 +18,7 @@ from . import _host, _json
 from ._attempt import Attempt
 from ._call import MIN_BACKOFF_SECONDS
 from ._errors import FingerprintMismatch, InProgress, LockLost, OutcomeUnknown, Reentrant, SyllectaError
-from ._lock import DEFAULT_TTL_SECONDS, MIN_LEASE_SECONDS, STAND_IN_LEASE_SECONDS, Lock, clock_gap, find_own
+from ._lock import DEFAULT_TTL_SECONDS, MIN_LEASE_SECONDS, STAND_IN_LEASE_SECONDS, Lock, clock_gap, find_own, runs_under_lock
 from ._operation import Operation
 from ._steps import Steps, run, run_async
 from ._transport import Transport
@@ -204,6 +204,7 @@ class Owner:
         operation, gap = Operation(self._transport, "POST", "/v1/record", fields, hold=hold), clock_gap()
         # Only the first claim needs a slot. A later one may wait for a lock, and would block the holder's nested calls.
         operation.needs_slot = not (self._has_claimed or hold)
+        operation.nested = runs_under_lock()
         self._has_claimed = True
         try:
             response, sent = yield from operation.reply()

@@ -24,11 +24,18 @@ class _Line:
         self.capacity = capacity
         self.used = 0
         self.waiting: OrderedDict[Operation, float] = OrderedDict()  # with the time of arrival
+        self.nested: OrderedDict[Operation, float] = OrderedDict()  # the claims of running work go first, and are never shed
         self.moved_at = -math.inf  # when an operation that this line waits for last succeeded
+
+    def first(self) -> Operation | None:
+        return next(iter(self.nested or self.waiting), None)
+
+    def queue_of(self, operation: Operation) -> OrderedDict[Operation, float]:
+        return self.nested if operation.nested else self.waiting
 
     def remove(self, operation: Operation) -> None:
         operation.timer.cancel()
-        operation.waited = time.monotonic() - self.waiting.pop(operation)
+        operation.waited = time.monotonic() - self.queue_of(operation).pop(operation)
 
     def check(self, operation: Operation) -> Unavailable | None:
         """Brings the deadline of a waiting operation up to date. Returns an error if the operation must not be sent any more."""
@@ -55,17 +62,18 @@ class Intake:
         self._send = send
         self._claims = _Line(MAX_CLAIMS_UNDER_WAY)
         self._saves = _Line(MAX_SAVE_BYTES_UNDER_WAY)
+        self._peak = 0  # the most claims that have waited since their line was last empty
         self._shedding = False  # claims have been shed since their line was last empty
 
     def enter(self, operation: Operation) -> bool:
         """Returns True if the operation has got its slot. Otherwise the intake later passes it to send, or fails it."""
         line = self._saves if operation.kind == b"save" else self._claims
-        if not line.waiting and self._is_open(line):
+        if not line.first() and self._is_open(line):
             self._give_slot(line, operation)
             return True
-        if line is self._claims:
+        if line is self._claims and not operation.nested:
             self._shed_claims(max(operation.timeout, MIN_SHEDDING_TIMEOUT_SECONDS))
-        line.waiting[operation] = time.monotonic()
+        line.queue_of(operation)[operation] = time.monotonic()
         self._watch(line, operation)
         return False
 
@@ -81,7 +89,7 @@ class Intake:
 
     def _leave(self, line: _Line, weight: int, error: Exception | None) -> None:
         line.used -= weight
-        if not (self._claims.waiting or self._saves.waiting):
+        if not (self._claims.first() or self._saves.first()):
             return
         if error is None or isinstance(error, SyllectaError) and is_verdict(error):
             line.moved_at = time.monotonic()
@@ -91,8 +99,7 @@ class Intake:
     def _advance(self) -> None:
         """Gives the free slots to the waiting operations."""
         for line in self._saves, self._claims:
-            while line.waiting and self._is_open(line):
-                operation = next(iter(line.waiting))
+            while self._is_open(line) and (operation := line.first()):
                 line.remove(operation)
                 if error := line.check(operation):
                     operation.fail(error)
@@ -101,6 +108,7 @@ class Intake:
                     self._send(operation)
         if not self._claims.waiting:
             self._shedding = False
+            self._peak = 0
 
     def _watch(self, line: _Line, operation: Operation) -> None:
         operation.timer = operation.reactor.call_at(operation.deadline, functools.partial(self._on_deadline, line, operation))
@@ -114,10 +122,14 @@ class Intake:
             self._watch(line, operation)
 
     def _shed_claims(self, timeout: float) -> None:
-        """Is called when a claim arrives. If another has then waited for twice the timeout, the load is no burst.
+        """Is called when a claim arrives. If the line still grows when a claim has waited for twice the timeout, the load is no burst.
 
         From then on, claims wait for only a third of the timeout, so that the line is gone soon after the overload.
         """
+        grows = len(self._claims.waiting) > self._peak
+        self._peak = max(self._peak, len(self._claims.waiting))
+        if not grows and not self._shedding:
+            return
         while self._claims.waiting:
             oldest, arrived_at = next(iter(self._claims.waiting.items()))
             limit = timeout / 3 if self._shedding else 2 * timeout

@@ -60,6 +60,10 @@ def current_lock() -> "Lock":
         raise LookupError("current_lock works only under once, once_task, or in a request that the middleware protects") from None
 
 
+def runs_under_lock() -> bool:
+    return bool(_own.get())
+
+
 def find_own(transport: Transport, scope: str, key: str) -> Own | None:
     """Returns the lock of this record if the calling code belongs to the work that holds it."""
     for own in _own.get():

@@ -41,6 +41,7 @@ class Operation(Step):
     in_doubt = False  # an attempt has no response that tells whether it was applied, or still will be
     failing_since = math.inf
     needs_slot = False  # it must pass the intake before it is sent
+    nested = False  # it is a claim of work that runs under another lock
     free_slot: Callable[[Exception | None], None] | None = None  # is set while it has a slot
     waited = 0.0  # for its slot, in seconds
     _standstills = 0
