@@ -14,7 +14,7 @@ import (
 //
 // If all calls are rejected, it returns ErrOverloaded. Otherwise it proposes the remaining calls in their order, and the
 // result of a rejected claim has the Outcome 0.
-func (p *Proposer) ProposePaced(ctx context.Context, calls []Call, isNew func(fsm.Claim) bool) ([]fsm.Result, Receipt, error) {
+func (p *Proposer) ProposePaced(ctx context.Context, calls []Call, isNew func(fsm.Claim) bool) (_ []fsm.Result, _ Receipt, err error) {
 	if p.pacer.admitAll(time.Now(), calls) {
 		return p.Propose(ctx, calls)
 	}
@@ -30,7 +30,7 @@ func (p *Proposer) ProposePaced(ctx context.Context, calls []Call, isNew func(fs
 	}
 	patient := len(calls) == 1 && calls[0].Patient
 	d := p.pacer.admit(time.Now(), claims, patient)
-	defer p.pacer.forget(d.admitted)
+	defer func() { p.pacer.settle(d, err) }()
 	if len(d.rejected) > 0 {
 		p.cfg.Rejected.Inc()
 	}

@@ -99,6 +99,18 @@ func TestRepetitionOfAClaimInFlightIsNotRejected(t *testing.T) {
 	})
 }
 
+func TestCancelledClaimsCostNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		b := newSlowBench(t)
+		gone, cancel := context.WithCancel(t.Context())
+		cancel()
+		for i := range 10 {
+			b.p.ProposePaced(gone, []Call{{Command: claimOf(fmt.Sprint(i))}}, func(fsm.Claim) bool { return true })
+		}
+		b.wantOutcomes(b.paced(claimOf("a")), fsm.Granted)
+	})
+}
+
 func TestClaimWaitsForItsTurn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newSlowBench(t)

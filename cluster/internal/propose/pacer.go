@@ -1,6 +1,7 @@
 package propose
 
 import (
+	"errors"
 	"maps"
 	"sync"
 	"time"
@@ -47,7 +48,7 @@ type pacer struct {
 	totalDebt float64                  // the sum over accounts
 	repaidAt  time.Time
 	// pending counts the claims that the method admit has let in, and that have no result yet.
-	pending map[fsm.RecordID]int
+	pending map[fsm.RecordID]pendingJob
 	// rejectedAt has the latest rejection of each tenant, for at least overloadLasts.
 	rejectedAt map[fsm.TenantID]time.Time
 }
@@ -56,6 +57,11 @@ type account struct {
 	debt float64
 	// unmatched is how much of the debt has been repaid by time since the last commit. Finished jobs repay only what exceeds it.
 	unmatched float64
+}
+
+type pendingJob struct {
+	claims int
+	refund float64 // what the tenant was charged, until a claim may have been granted
 }
 
 // newClaim is a claim that would get a new lock.
@@ -75,7 +81,7 @@ func newPacer() *pacer {
 	return &pacer{
 		costs:      newJobCosts(),
 		accounts:   make(map[fsm.TenantID]account),
-		pending:    make(map[fsm.RecordID]int),
+		pending:    make(map[fsm.RecordID]pendingJob),
 		rejectedAt: make(map[fsm.TenantID]time.Time),
 	}
 }
@@ -125,8 +131,8 @@ func (p *pacer) admitAll(now time.Time, calls []Call) bool {
 	return true
 }
 
-// admit decides about the new claims of one tenant, of which there must be at least one. The caller passes the admitted ones
-// to forget when they have their results.
+// admit decides about the new claims of one tenant, of which there must be at least one. The caller passes the decision
+// to settle when the proposal has ended.
 func (p *pacer) admit(now time.Time, claims []newClaim, patient bool) (d decision) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -138,15 +144,18 @@ func (p *pacer) admit(now time.Time, claims []newClaim, patient bool) (d decisio
 	limit := p.limit(now, tenant, maxDelay)
 	d.wait = min(p.timeToTurn(tenant), maxDelay)
 	for _, c := range claims {
+		job := p.pending[c.id]
 		switch {
-		case p.pending[c.id] > 0: // a repetition or a rival of an admitted claim starts no further job
+		case job.claims > 0: // a repetition or a rival of an admitted claim starts no further job
 		case p.accounts[tenant].debt < limit:
-			p.charge(tenant, p.costOf(c.id))
+			job.refund = p.costOf(c.id)
+			p.charge(tenant, job.refund)
 		default:
 			d.rejected = append(d.rejected, c.at)
 			continue
 		}
-		p.pending[c.id]++
+		job.claims++
+		p.pending[c.id] = job
 		d.admitted = append(d.admitted, c.id)
 	}
 	if len(d.rejected) > 0 {
@@ -155,12 +164,21 @@ func (p *pacer) admit(now time.Time, claims []newClaim, patient bool) (d decisio
 	return d
 }
 
-func (p *pacer) forget(admitted []fsm.RecordID) {
+// settle ends a decision, whose proposal has returned err. If all claims of a record have failed, no job starts, so its cost is
+// refunded. That is common: clients send a copy of a slow request, and cancel the loser.
+func (p *pacer) settle(d decision, err error) {
+	mayBeGranted := err == nil || errors.Is(err, ErrOutcomeUnknown)
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, id := range admitted {
-		p.pending[id]--
-		if p.pending[id] == 0 {
+	for _, id := range d.admitted {
+		job := p.pending[id]
+		job.claims--
+		if mayBeGranted {
+			job.refund = 0
+		}
+		p.pending[id] = job
+		if job.claims == 0 {
+			p.charge(id.Tenant, -job.refund)
 			delete(p.pending, id)
 		}
 	}
