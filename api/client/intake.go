@@ -12,6 +12,8 @@ import (
 )
 
 const (
+	codeBusy = "busy"
+
 	// maxClaimsUnderWay is enough for a full batch in flight, and for the next one.
 	maxClaimsUnderWay = 2 * maxBatchOperations
 	// maxSaveBytesUnderWay is about four log entries. A save counts as at least minSaveBytes and at most maxSaveBytes, so
@@ -33,7 +35,7 @@ type intake struct {
 	mu            sync.Mutex
 	claims, saves line
 	peak          int  // the most claims that have waited since their line was last empty
-	shedding      bool // claims have been shed since their line was last empty
+	shedding      bool // lasting overload has been seen since the line of claims was last empty
 }
 
 // line is the state of one kind of call.
@@ -147,6 +149,9 @@ func (in *intake) leave(s slot, err error) {
 	if in.claims.first() == nil && in.saves.first() == nil {
 		return
 	}
+	if CodeOf(err) == codeBusy {
+		in.shedding = true // the overload has outlasted all retries
+	}
 	if !isInconclusive(err) {
 		s.line.movedAt = time.Now()
 		in.claims.movedAt = s.line.movedAt
@@ -188,7 +193,7 @@ func (in *intake) shedClaims(now time.Time, timeout time.Duration) {
 	}
 	for in.shedding && longestWait() > timeout/3 { // never true for the new claim
 		endWait(in.claims.waiting.Front(), &Error{RetryAfter: time.Second, Problem: types.Problem{
-			Status: http.StatusServiceUnavailable, Code: "busy",
+			Status: http.StatusServiceUnavailable, Code: codeBusy,
 			Title: "this client starts jobs faster than the cluster completes them; the claim was not sent",
 		}})
 	}

@@ -117,6 +117,27 @@ func TestLineIsGoneSoonAfterASurge(t *testing.T) {
 	})
 }
 
+func TestLineStaysShortWhileTheClusterRejectsClaims(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		j := &importJobs{client: script(func(*http.Request, []byte) (int, string) {
+			return http.StatusServiceUnavailable, `{"status":503,"code":"busy","title":"Cluster is busy"}`
+		}).client(t)}
+		const perSecond = 100
+		for range 20 {
+			j.start(perSecond)
+			time.Sleep(time.Second)
+		}
+		j.client.intake.mu.Lock()
+		waiting := j.client.intake.claims.waiting.Len()
+		j.client.intake.mu.Unlock()
+		if want := 6 * perSecond; waiting > want {
+			t.Errorf("%d claims wait, want at most %d", waiting, want)
+		}
+		j.wantResultsSaved(t)
+	})
+}
+
 func TestDeadlineAppliesInTheLine(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -34,6 +34,8 @@ class Import {
   constructor(t: TestContext, options: ClientOptions = {}) {
     this.#t = t
     t.mock.timers.enable({ apis: ["setTimeout", "Date"] })
+    // With some backoffs, the last attempt begins so close to the deadline that it times out.
+    t.mock.method(Math, "random", () => 0.5)
     performance.now = () => Date.now()
     t.after(() => void (performance.now = realNow))
     const fetch = (url: string, init: RequestInit): Promise<Response> =>

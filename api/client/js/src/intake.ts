@@ -72,7 +72,7 @@ export class Intake {
   readonly #nested = new Line()
   /** The most claims that have waited since their line was last empty. */
   #peak = 0
-  /** Claims have been shed since their line was last empty. */
+  /** Lasting overload has been seen since the line of claims was last empty. */
   #shedding = false
 
   /** While this is true, a new claim must not wait for a holder in its slot. That leaves slots for the holders' nested calls. */
@@ -92,6 +92,11 @@ export class Intake {
     const weight = Math.min(Math.max(bytes, minSaveBytes), maxSaveBytes)
     if (this.#admitsSave()) return this.#saves.take(weight, 0)
     return this.#wait(this.#saves, weight, timeoutMs)
+  }
+
+  /** noteOverload is for a call that still got `busy` after all its retries. Call it before leave. */
+  noteOverload(): void {
+    this.#shedding = true
   }
 
   /** leave frees a slot. served says that the cluster has decided the call, even if it has rejected it for good. */

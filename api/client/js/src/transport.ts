@@ -1,7 +1,7 @@
 import { Batcher } from "./batch.js"
 import { byteLength } from "./bytes.js"
 import type { Attempt, Call, Exchange, Sent, Success } from "./call.js"
-import { messageOf, SyllectaError } from "./errors.js"
+import { hasCode, messageOf, SyllectaError } from "./errors.js"
 import { Halt, type Signal } from "./halt.js"
 import { sender, type HTTPRequest, type Sender } from "./http.js"
 import { Intake } from "./intake.js"
@@ -137,6 +137,7 @@ export class Transport {
     try {
       return await this.#repeat<T>(call, timeoutMs - slot.spentMs)
     } catch (error) {
+      if (error instanceof SyllectaError && hasCode(error.cause, "busy")) intake.noteOverload()
       served = error instanceof SyllectaError && error.status !== undefined && !isTemporary(error)
       throw error
     } finally {

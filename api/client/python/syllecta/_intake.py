@@ -63,7 +63,7 @@ class Intake:
         self._claims = _Line(MAX_CLAIMS_UNDER_WAY)
         self._saves = _Line(MAX_SAVE_BYTES_UNDER_WAY)
         self._peak = 0  # the most claims that have waited since their line was last empty
-        self._shedding = False  # claims have been shed since their line was last empty
+        self._shedding = False  # lasting overload has been seen since the line of claims was last empty
 
     def enter(self, operation: Operation) -> bool:
         """Returns True if the operation has got its slot. Otherwise the intake later passes it to send, or fails it."""
@@ -91,6 +91,8 @@ class Intake:
         line.used -= weight
         if not (self._claims.first() or self._saves.first()):
             return
+        if isinstance(error, Unavailable) and error.code == "busy":
+            self._shedding = True  # the overload has outlasted all retries
         if error is None or isinstance(error, SyllectaError) and is_verdict(error):
             line.moved_at = time.monotonic()
             self._claims.moved_at = line.moved_at

@@ -61,7 +61,9 @@ def current_lock() -> "Lock":
 
 
 def runs_under_lock() -> bool:
-    return bool(_own.get())
+    """Reports whether the calling code belongs to work that holds a lock. The context also keeps locks that have ended."""
+    running = (own for own in _own.get() if not own.lock._stopped)
+    return any(own.inherited or own.lock._runner is _runner() for own in running)
 
 
 def find_own(transport: Transport, scope: str, key: str) -> Own | None:
