@@ -93,13 +93,13 @@ groups:
           summary: "{{ $labels.node }} ({{ $labels.instance }}) fails most requests to a route. Run syllecta doctor to see the route and the error."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md
 
-      # The warning is no error if a single client may have caused the failures, while other tenants are served.
+      # The warning is no error under mere overload, or if a single client may have caused the failures while others are served.
       - alert: SyllectaRequestsFailing
         expr: max without (code, severity) (syllecta_warnings{code="requests_failing", severity="warning"}) > 0
         for: 6m
         labels: {severity: ticket}
         annotations:
-          summary: "{{ $labels.node }} ({{ $labels.instance }}) fails most requests of one client. Run syllecta doctor to see which."
+          summary: "{{ $labels.node }} ({{ $labels.instance }}) rejects most claims under overload, or fails most requests of one client. Run syllecta doctor to see which."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md#only-one-tenant-is-affected
 
       - alert: SyllectaKeyExpired

@@ -679,7 +679,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
-              summary: node1 (host1) fails most requests of one client. Run syllecta doctor to see which.
+              summary: node1 (host1) rejects most claims under overload, or fails most requests of one client. Run syllecta doctor to see which.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/requests-failing.md#only-one-tenant-is-affected
 
   - name: KeyExpired

@@ -80,6 +80,7 @@ nav:
       - Reconcile a payment: tasks/reconcile.md
       - Queue workers: tasks/queue-workers.md
       - Cron jobs and commands: tasks/once.md
+      - Overload and large imports: idempotency/overload.md
       - Distributed locks: idempotency/locks.md
       - Redis locks: REDIS-LOCKS.md
       - Tracing and metrics: tasks/observe.md
