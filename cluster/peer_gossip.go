@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"cmp"
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -193,12 +194,18 @@ func (g *gossip) contact(at string) bool {
 	if at == "" {
 		return false
 	}
+	// memberlist would look up the name without a limit, and so delay a shutdown while the name servers are down.
+	addresses, err := peerDialer.Addresses(context.Background(), at)
+	if err != nil {
+		g.log.Debug("cannot gossip with a node", "address", at, "error", err)
+		return false
+	}
 	g.running.RLock()
 	defer g.running.RUnlock()
 	if g.list == nil {
 		return false
 	}
-	if _, err := g.list.Join([]string{at}); err != nil {
+	if _, err := g.list.Join(addresses); err != nil {
 		g.log.Debug("cannot gossip with a node", "address", at, "error", err)
 		return false
 	}

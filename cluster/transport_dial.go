@@ -12,7 +12,12 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/internal/hostdial"
 )
+
+// peerDialer connects to the other nodes.
+var peerDialer = hostdial.Dialer{Names: hostdial.Peers, Timeout: dialTimeout}
 
 // located joins a node's id and address as "id@address". Given such a value, dial checks that the node at the address has
 // that id.
@@ -32,7 +37,7 @@ func locate(to raft.ServerAddress) (id raft.ServerID, at string) {
 // dial opens a stream to another node. The parameter `to` is the node's address, either bare or in the form "id@address".
 func (hs *handshake) dial(ctx context.Context, to raft.ServerAddress, kind stream) (net.Conn, hello, error) {
 	id, at := locate(to)
-	conn, err := (&net.Dialer{Timeout: dialTimeout}).DialContext(ctx, "tcp", at)
+	conn, err := peerDialer.DialContext(ctx, "tcp", at)
 	if err != nil {
 		return nil, hello{}, err
 	}

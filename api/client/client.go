@@ -135,7 +135,7 @@ func WithHTTPClient(h *http.Client) Option {
 
 // WithFailFast is for interactive programs. A call returns an error as soon as it has tried all servers and could reach none
 // of them. It retries other failures for 5 seconds. Without this option, a call waits for the servers to come back, for 15
-// seconds or until the context's deadline.
+// seconds or until the context's deadline. A call that has to wait for slow name servers gets that time in any case.
 func WithFailFast() Option {
 	return func(c *Client) error {
 		c.failFast = true

@@ -1,19 +1,18 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"net"
 	"net/http"
 	"sync/atomic"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/hostdial"
 )
 
 const (
 	dialTimeout = 3 * time.Second
-	// nextAddressDelay is the longest time that dial waits for one address of a host before it also tries the next.
-	nextAddressDelay = 250 * time.Millisecond
 	// idleConnections is the number of connections to one server that are kept for later requests.
 	idleConnections = 64
 	// continueTimeout is how long the upload of a backup waits for "100 Continue" before it sends the body. The wait lets a
@@ -39,12 +38,12 @@ const (
 // replacement, new requests use a new http.Transport, called a generation. Requests in flight finish on the old transport,
 // because they may merely be slow.
 //
-// Only the field current changes after newPool. The method replace sets it with a compare-and-swap, so each generation has
-// one successor.
+// The method replace sets the field current with a compare-and-swap, so each generation has one successor.
 type pool struct {
 	tls     *tls.Config // nil for the CAs of the system
 	lookup  func(ctx context.Context, host string) ([]net.IPAddr, error)
 	connect func(ctx context.Context, network, address string) (net.Conn, error)
+	names   hostdial.Names
 	current atomic.Pointer[generation]
 }
 
@@ -59,10 +58,8 @@ type generation struct {
 var defaultPool = newPool(nil)
 
 func newPool(config *tls.Config) *pool {
-	p := &pool{tls: config, connect: new(net.Dialer).DialContext}
-	p.lookup = func(ctx context.Context, host string) ([]net.IPAddr, error) {
-		return net.DefaultResolver.LookupIPAddr(ctx, host)
-	}
+	p := &pool{tls: config, lookup: hostdial.System, connect: new(net.Dialer).DialContext}
+	p.names.Resolve = func(ctx context.Context, host string) ([]net.IPAddr, error) { return p.lookup(ctx, host) }
 	p.current.Store(p.newGeneration(0, time.Time{}))
 	return p
 }
@@ -110,70 +107,6 @@ func (p *pool) leave(g *generation) {
 // of the generation, so each generation begins with a different address. That way the client gets past an address that
 // accepts connections and then stays silent.
 func (p *pool) dial(ctx context.Context, network, address string, first int) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
-	defer cancel()
-
-	host, port, err := net.SplitHostPort(address)
-	if err != nil || host == "" || net.ParseIP(host) != nil {
-		return p.connect(ctx, network, address)
-	}
-	ips, err := p.lookup(ctx, host)
-	if err == nil && len(ips) == 0 {
-		err = &net.DNSError{Err: "no address", Name: host}
-	}
-	if err != nil {
-		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
-	}
-
-	addresses := make([]string, len(ips))
-	for i := range addresses {
-		ip := ips[(first+i)%len(ips)]
-		addresses[i] = net.JoinHostPort(ip.String(), port)
-	}
-	return p.connectToAny(ctx, network, addresses)
-}
-
-// connectToAny returns the first connection that succeeds, or the first error if all fail. It tries the addresses concurrently,
-// and starts the next one after a short delay or a failure. net.Dialer would spend its time on a first address that drops packets.
-func (p *pool) connectToAny(ctx context.Context, network string, addresses []string) (net.Conn, error) {
-	type dialed struct {
-		conn net.Conn
-		err  error
-	}
-	results := make(chan dialed)
-	returned := make(chan struct{})
-	defer close(returned)
-
-	try := func(address string) {
-		conn, err := p.connect(ctx, network, address)
-		select {
-		case results <- dialed{conn, err}:
-		case <-returned: // another address has won
-			if err == nil {
-				conn.Close()
-			}
-		}
-	}
-
-	delay := min(nextAddressDelay, patience/time.Duration(len(addresses)))
-	var begun, failed int
-	var firstErr error
-	for failed < len(addresses) {
-		var nextIsDue <-chan time.Time
-		if begun < len(addresses) {
-			nextIsDue = time.After(delay)
-			go try(addresses[begun])
-			begun++
-		}
-		select {
-		case <-nextIsDue:
-		case d := <-results:
-			if d.err == nil {
-				return d.conn, nil
-			}
-			failed++
-			firstErr = cmp.Or(firstErr, d.err)
-		}
-	}
-	return nil, firstErr
+	dialer := hostdial.Dialer{Names: &p.names, Timeout: dialTimeout, First: first, Connect: p.connect}
+	return dialer.DialContext(ctx, network, address)
 }

@@ -23,6 +23,7 @@ import (
 	strictjson "github.com/go-json-experiment/json"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/hostdial"
 )
 
 const (
@@ -305,7 +306,8 @@ func (r *request) needsOtherServer(e *Error) bool {
 
 // retry calls attempt, which sends r, until it succeeds, fails for good, or runs out of time.
 func (c *Client) retry(ctx context.Context, r *request, attempt func() error) error {
-	until := c.retryDeadline(ctx, r)
+	began := time.Now()
+	until := r.retryDeadline(ctx, began, c.retryTime())
 	backoff := minBackoff
 	var history failureHistory
 
@@ -316,6 +318,9 @@ func (c *Client) retry(ctx context.Context, r *request, attempt func() error) er
 			return err // success, or an error that no retry can help
 		}
 
+		if e.awaitsLookup() { // one silent name server alone would use up the time of WithFailFast
+			until = r.retryDeadline(ctx, began, c.timeout)
+		}
 		e = history.add(r, e)
 		if history.mayHaveArrived {
 			r.markRepeated()
@@ -351,9 +356,9 @@ func (c *Client) retryTime() time.Duration {
 	return c.timeout
 }
 
-// retryDeadline returns the time after which a call that begins now starts no further attempt.
-func (c *Client) retryDeadline(ctx context.Context, r *request) time.Time {
-	until := time.Now().Add(c.retryTime() + r.wait - r.spent)
+// retryDeadline returns the time after which a call starts no further attempt.
+func (r *request) retryDeadline(ctx context.Context, began time.Time, retryTime time.Duration) time.Time {
+	until := began.Add(retryTime + r.wait - r.spent)
 	if deadline, bounded := ctx.Deadline(); bounded && deadline.Before(until) {
 		return deadline
 	}
@@ -392,13 +397,16 @@ func (h *failureHistory) add(r *request, e *Error) *Error {
 	if e.maybeDone() && r.method != http.MethodGet {
 		h.ambiguous = e
 	}
-	if e.Status == 0 && !e.sent {
+	if e.Status == 0 && !e.sent && !e.awaitsLookup() {
 		h.unreached++
 	} else {
 		h.unreached = 0
 	}
 	return e
 }
+
+// awaitsLookup reports whether the attempt ended before the server's address was known. That says nothing about the server.
+func (e *Error) awaitsLookup() bool { return errors.Is(e, hostdial.ErrStillLookingUp) }
 
 // errorToReturn returns the error for a call that gives up. The parameter `last` is the error of its final attempt. If that
 // error is an outage or a conflict, an earlier ambiguous failure is returned instead. The reason is that the earlier attempt

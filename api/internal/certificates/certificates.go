@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/singleflight"
+
+	"github.com/syllecta/syllecta/internal/hostdial"
 )
 
 // Limits of fetching a certificate. The certificate's URL comes from a webhook that is not verified yet, so the URL is
@@ -49,7 +51,7 @@ type Store struct {
 // New returns an empty Store. If dial is nil, it connects directly.
 func New(dial func(ctx context.Context, network, address string) (net.Conn, error)) *Store {
 	if dial == nil {
-		dial = (&net.Dialer{Timeout: certificateDialTimeout}).DialContext
+		dial = hostdial.Dialer{Names: new(hostdial.Names), Timeout: certificateDialTimeout}.DialContext
 	}
 	return &Store{
 		Client: &http.Client{

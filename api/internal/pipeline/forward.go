@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/http/httptrace"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/codec"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/hostdial"
 )
 
 // Bounds of forwarding.
@@ -41,7 +41,7 @@ const (
 )
 
 func newForwarder(roots func() *x509.CertPool, maxConnections int) *http.Transport {
-	dialer := &net.Dialer{Timeout: forwardDialTimeout}
+	dialer := hostdial.Dialer{Names: hostdial.Peers, Timeout: forwardDialTimeout}
 	return &http.Transport{
 		DialContext:            dialer.DialContext,
 		DialTLSContext:         dialTLS(dialer, roots),

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/x509"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/hostdial"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -30,7 +30,7 @@ func defaultForwarder(t *testing.T, n apitest.Node, change func(*api.Config)) (*
 		change(c)
 	})
 	// A busy machine may need longer than forwardDialTimeout for a connection, and the node would rightly redirect.
-	dialer := new(net.Dialer)
+	dialer := hostdial.Dialer{Names: hostdial.Peers, Timeout: testcluster.Patience}
 	s.Pipeline.Forwarder().DialContext, s.Pipeline.Forwarder().DialTLSContext = dialer.DialContext, pipeline.DialTLS(dialer, s.Config.ForwardRoots)
 	t.Cleanup(s.Pipeline.Forwarder().CloseIdleConnections)
 	return s, log

@@ -192,6 +192,7 @@ func runNode(
 	running, cancel := context.WithCancel(ctx)
 	defer cancel()
 	background.Go(func() { forgetDataKeys(running, s.API.Vault, node) })
+	background.Go(func() { refreshPeerNames(running, node) })
 	background.Go(func() { welcome(running, s, tokens, server, node, config.Logger) })
 
 	select {
