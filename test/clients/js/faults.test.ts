@@ -83,6 +83,28 @@ test("a silent address of a name does not hide the other", async (t) => {
   assert.equal((await new Syllecta({ servers: `http://syllecta.invalid:${port}` }).get("s", "k")).state, "absent")
 })
 
+type LookupDone = (error: Error | null, all?: object[]) => void
+const lookupError = (code: string) => Object.assign(new Error(code), { code })
+
+for (const [host, laterLookup, usesLastAnswer] of [
+  ["silent.invalid", () => {}, true],
+  ["failing.invalid", (done: LookupDone) => done(lookupError("EAI_AGAIN")), true],
+  ["deleted.invalid", (done: LookupDone) => done(lookupError("ENOTFOUND")), false],
+  ["moved.invalid", (done: LookupDone) => done(null, [{ address: "127.0.0.2", family: 4 }]), false],
+] as const) {
+  test(`a new connection to ${host} ${usesLastAnswer ? "uses" : "does not use"} the last address`, async (t) => {
+    const { port } = new URL(await listen((_, res) => res.setHeader("connection", "close").end(absent)))
+    const servers = `http://${host}:${port}`
+    let lookup = (done: LookupDone) => done(null, [{ address: "127.0.0.1", family: 4 }])
+    t.mock.method(dns, "lookup", (_: string, __: object, done: LookupDone) => lookup(done))
+    await new Syllecta({ servers }).get("s", "k")
+
+    lookup = laterLookup
+    if (usesLastAnswer) assert.equal((await new Syllecta({ servers }).get("s", "k")).state, "absent")
+    else await assert.rejects(new Syllecta({ servers, timeoutMs: 1000 }).get("s", "k"), { code: "unavailable" })
+  })
+}
+
 test("a process waits at its exit for a result, and not for a release", async () => {
   await Promise.all([["() => 7", 4], ["() => Promise.reject()", Infinity]].map(async ([work, refusals]: [string, number]) => {
     let ends = 0

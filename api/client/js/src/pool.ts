@@ -1,6 +1,8 @@
 // The connections of node:http, and the addresses to which they lead.
+import type { LookupAddress } from "node:dns"
 import type { Agent, ClientRequest } from "node:http"
 import type { LookupFunction } from "node:net"
+import { addressesOf } from "./names.js"
 import { now } from "./time.js"
 
 /** How long an unused connection is kept, as by fetch. Servers and proxies keep theirs for longer. */
@@ -36,14 +38,15 @@ export function condemn({ protocol, host }: URL, { socket }: ClientRequest): voi
   }
 }
 
-/** lookupOf resolves a name as Node does, but puts the addresses last that were silent last. */
-export function lookupOf({ host }: URL): LookupFunction | undefined {
-  if (!silentAt.size) return undefined
-  const rank = ({ address }: { address: string }): number => silentAt.get(`${host} ${address}`) ?? -1
-  return (name, options, done) =>
-    process.getBuiltinModule("node:dns").lookup(name, { ...options, all: true }, (error, addresses) => {
-      if (error) return done(error, [])
+/** lookupOf resolves a name, and puts the addresses last that were silent last. */
+export function lookupOf({ host }: URL): LookupFunction {
+  const rank = ({ address }: LookupAddress): number => silentAt.get(`${host} ${address}`) ?? -1
+  return (name, options, done) => {
+    function found(addresses: LookupAddress[]): void {
       const sorted = [...addresses].sort((a, b) => rank(a) - rank(b))
-      return options.all ? done(null, sorted) : done(null, sorted[0]!.address, sorted[0]!.family)
-    })
+      if (options.all) done(null, sorted)
+      else done(null, sorted[0]!.address, sorted[0]!.family)
+    }
+    addressesOf(name, options).then(found, (error: Error) => done(error, []))
+  }
 }
