@@ -23,7 +23,8 @@ const (
 // bootstrapState holds a node's progress while it bootstraps or joins a cluster. mu guards the fields below it.
 type bootstrapState struct {
 	// wake starts the next search for other nodes at once.
-	wake chan struct{}
+	wake      chan struct{}
+	obstacles obstacles
 
 	mu            sync.Mutex
 	bootstrapping string          // why no cluster was bootstrapped yet
@@ -96,7 +97,7 @@ func (m *membership) tryBootstrap(ctx context.Context) (reason string) {
 		return reason
 	}
 	if voters[0].ID != m.clusterView.self {
-		return fmt.Sprintf("waiting for %s, which has the lowest id, to bootstrap the cluster", voters[0].ID)
+		return fmt.Sprintf("waiting for %s, which has the lowest id, to bootstrap the cluster; if this lasts, see its log", voters[0].ID)
 	}
 	if reason := m.agree(ctx, voters); reason != "" {
 		return reason
@@ -114,7 +115,8 @@ func (m *membership) initialVoters() (voters []raft.Server, reason string) {
 	if expect == 1 {
 		return []raft.Server{{ID: m.clusterView.self, Address: raft.ServerAddress(m.cfg.RaftAdvertise)}}, ""
 	}
-	for id, meta := range m.gossip.members() {
+	members := m.gossip.members()
+	for id, meta := range members {
 		switch {
 		case meta.HasState:
 			return nil, fmt.Sprintf("%s is already a member of a cluster; waiting to join it", id)
@@ -127,37 +129,56 @@ func (m *membership) initialVoters() (voters []raft.Server, reason string) {
 		voters = append(voters, raft.Server{ID: id, Address: raft.ServerAddress(meta.RaftAddr)})
 	}
 
-	if len(voters) != expect {
-		return nil, m.whyNotExpected(len(voters))
-	}
-	if !m.bootstrap.hasSurveyed() {
-		return nil, "looking for an existing cluster"
-	}
+	// This is read first, so that anyInCluster includes all that the survey has found.
+	surveyed := m.bootstrap.hasSurveyed()
 	if who, met := m.bootstrap.anyInCluster(); met {
 		return nil, fmt.Sprintf("waiting to join cluster %s, which %s belongs to; if that cluster no longer exists, "+
 			"remove that node's address from --join and restart this node", who.ClusterID, who.NodeID)
+	}
+	if len(voters) != expect {
+		return nil, m.whyNotExpected(len(voters), members, surveyed)
+	}
+	if !surveyed {
+		return nil, "looking for an existing cluster"
 	}
 	slices.SortFunc(voters, func(a, b raft.Server) int { return cmp.Compare(a.ID, b.ID) })
 	return voters, ""
 }
 
 // whyNotExpected explains why a bootstrap waits, if gossip has found another number of nodes than the expected one.
-func (m *membership) whyNotExpected(found int) string {
+func (m *membership) whyNotExpected(found int, members map[raft.ServerID]gossipMeta, surveyed bool) string {
 	reason := fmt.Sprintf("found %d of %d expected nodes", found, m.cfg.BootstrapExpect)
-	rejected := m.bootstrap.describeRejected()
+	uncounted := m.uncounted(members)
 	switch {
 	case found > m.cfg.BootstrapExpect:
-		reason += ": start only the expected number first, and the others after the cluster exists"
-	case rejected == "":
-		_, raftPort, _ := net.SplitHostPort(m.cfg.RaftAdvertise) // Config.validate has checked the addresses
-		_, gossipPort, _ := net.SplitHostPort(cmp.Or(m.cfg.GossipAdvertise, m.cfg.GossipAddr))
-		reason += fmt.Sprintf("; if the others are running, open the gossip port %s for TCP and UDP, and the Raft port %s",
-			gossipPort, raftPort)
+		return reason + ": start only the expected number first, and the others after the cluster exists"
+	case len(uncounted) > 0:
+		return reason + "; not counted: " + describeObstacles(uncounted)
+	case !surveyed:
+		return reason
 	}
-	if rejected != "" {
-		reason += "; not counted: " + rejected
+	// The missing nodes are not in Config.Join, so only they can know the cause.
+	_, raftPort, _ := net.SplitHostPort(m.cfg.RaftAdvertise) // Config.validate has checked the addresses
+	_, gossipPort, _ := net.SplitHostPort(cmp.Or(m.cfg.GossipAdvertise, m.cfg.GossipAddr))
+	return reason + fmt.Sprintf("; if the others are running, open the gossip port %s for TCP and UDP, and the Raft port %s, "+
+		"unless their logs give another reason: --join does not name them, so this node cannot tell", gossipPort, raftPort)
+}
+
+// uncounted returns, by address, why nodes do not count toward Config.BootstrapExpect.
+func (m *membership) uncounted(members map[raft.ServerID]gossipMeta) map[string]obstacle {
+	all := m.bootstrap.obstacles.all()
+	for id, meta := range members {
+		who := hello{NodeID: id}
+		switch {
+		case meta.NonVoter:
+			all[meta.RaftAddr] = obstacle{who: who, reason: "started with --non-voter"}
+		case meta.Expect == 0:
+			all[meta.RaftAddr] = obstacle{who: who, reason: fmt.Sprintf(
+				"started without --bootstrap-expect; if the cluster is new, restart that node with --bootstrap-expect %d",
+				m.cfg.BootstrapExpect)}
+		}
 	}
-	return reason
+	return all
 }
 
 // agree asks all initial voters whether they see the same nodes. If they all do, it asks them a second time, to save their
@@ -181,7 +202,7 @@ func (m *membership) askInitialVoters(ctx context.Context, voters []raft.Server,
 		if v.ID == m.clusterView.self {
 			reply = m.answerBootstrap(request)
 		} else if err := m.handshake.ask(ctx, located(v.ID, v.Address), methodBootstrap, request, &reply); err != nil {
-			return fmt.Sprintf("%s does not respond: %v", v.ID, err)
+			return fmt.Sprintf("%s does not respond: %v", v.ID, &unansweredError{v.Address, err})
 		}
 		if !reply.Agreed {
 			return fmt.Sprintf("%s does not agree: %s", v.ID, reply.Reason)

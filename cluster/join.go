@@ -159,9 +159,11 @@ func (m *membership) contactPeer(ctx context.Context, at string) (met bool) {
 	own := m.handshake.binding.clusterID()
 	switch {
 	case who.NodeID == m.clusterView.self && who.DiskID == m.handshake.diskID:
+		m.bootstrap.obstacles.forget(at)
 		return false
 	case who.NodeID == m.clusterView.self:
-		m.noteRejected(at, who, fmt.Errorf("it has the same id as this node, %s; give each node a unique id", who.NodeID))
+		m.noteRejected(at, who, fmt.Errorf("it has the same id as this node, %s; on the machine that is not a member yet, %s",
+			who.NodeID, takeNewID))
 		return false
 	case m.belongs() && (!who.HasState || who.ClusterID != own):
 		if who.HasState {
@@ -184,22 +186,22 @@ func (m *membership) contactPeer(ctx context.Context, at string) (met bool) {
 		return false
 	}
 	m.noteAccepted(at)
-	return m.gossip.contact(who.GossipAddr)
+	met = m.gossip.contact(who.GossipAddr)
+	m.noteObstacle(ctx, at, who)
+	return met
 }
 
 // noteRejected remembers and logs why this node rejected the node at an address. If nothing responds at the address,
-// noteRejected remembers nothing, and logs at debug level.
+// noteRejected only notes the obstacle, and logs at debug level.
 func (m *membership) noteRejected(at string, who hello, err error) {
+	b := &m.bootstrap
+	cause := whyUnreachable(err)
+	b.obstacles.note(at, obstacle{who: who, reason: cause})
 	if who.NodeID == "" && !isDenial(err) {
 		m.log.Debug("no node responds at address", "address", at, "error", err)
 		return
 	}
-	b := &m.bootstrap
-	reason := err.Error()
-	if r, refused := refusalOf(err); refused {
-		reason = r.Detail
-	}
-	reason = fmt.Sprintf("%s at %s (%s)", cmp.Or(who.NodeID, "a node"), at, reason)
+	reason := fmt.Sprintf("%s at %s (%s)", cmp.Or(who.NodeID, "a node"), at, cause)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.rejectedPeers[at] == reason || len(b.rejectedPeers) >= maxRejectedPeers {
@@ -215,11 +217,15 @@ func (m *membership) noteRejected(at string, who hello, err error) {
 // isDenial reports whether err shows that a process listens at the address but rejects the connection. The cause is a failed
 // TLS handshake, TLS at only one end, or another protocol.
 func isDenial(err error) bool {
-	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded) {
+	if isTimeout(err) {
 		return false // it may just be slow
 	}
 	var alert tls.AlertError // in TLS 1.3, a server rejects a certificate after the handshake
 	return errors.Is(err, errNotOurs) || errors.Is(err, errHandshake) || errors.As(err, &alert)
+}
+
+func isTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
 // noteInCluster remembers whether the node at an address belongs to an existing cluster.
@@ -336,7 +342,7 @@ func (m *membership) requestMembership(ctx context.Context, at raft.ServerAddres
 func (hs *handshake) requestMembership(ctx context.Context, at raft.ServerAddress, request JoinRequest) (JoinReply, error) {
 	var reply JoinReply
 	if err := hs.ask(ctx, at, methodJoin, request, &reply); err != nil {
-		return JoinReply{}, err
+		return JoinReply{}, &unansweredError{at, err}
 	}
 	return reply, nil
 }

@@ -198,16 +198,32 @@ func (m *membership) checkJoin(request JoinRequest) error {
 				known.NodeID, time.UnixMilli(known.RemovedAtMs).UTC().Format(time.RFC3339))
 		}
 		if known.DiskID != "" && known.DiskID != request.DiskID {
-			return refuse(ReasonDifferentDisk, "%s", differentDisk(request.NodeID))
+			return refuse(ReasonDifferentDisk, "%s", m.whyIDIsTaken(request))
 		}
 	}
 	for _, s := range m.clusterView.servers() {
 		if s.ID != request.NodeID && string(s.Address) == request.RaftAddr {
-			return refuse(ReasonUnreachable, "%s is already the address of %s; remove that member, or give the new node another address",
+			return refuse(ReasonUnreachable, "%[1]s is already the address of %[2]s; if this machine is %[2]s, "+
+				"start it with that id and its data directory; otherwise give the new node another address; "+
+				"remove %[2]s from the cluster only if its data is lost for good",
 				request.RaftAddr, s.ID)
 		}
 	}
 	return nil
+}
+
+// whyIDIsTaken advises a node that wants to join with a member's id, but without that member's data directory.
+func (m *membership) whyIDIsTaken(request JoinRequest) string {
+	member, listed := m.peers.statusOf(string(request.NodeID))
+	switch {
+	case !listed, member.RaftAddr == request.RaftAddr:
+		return differentDisk(request.NodeID)
+	case member.Reachable:
+		return fmt.Sprintf("%s is a member with another data directory, and is running at %s; leave it as it is; "+
+			"on the new machine, at %s, %s", member.ID, member.RaftAddr, request.RaftAddr, takeNewID)
+	default:
+		return fmt.Sprintf("%s does not respond at %s, but %s", member.ID, member.RaftAddr, differentDisk(request.NodeID))
+	}
 }
 
 // probeJoining connects to a node that wants to join, at the address in its request. That proves the node's identity, and
@@ -221,8 +237,8 @@ func (m *membership) probeJoining(ctx context.Context, request JoinRequest) erro
 	who, err := m.handshake.probe(ctx, string(located(request.NodeID, raft.ServerAddress(request.RaftAddr))))
 	switch {
 	case err != nil:
-		return refuse(ReasonUnreachable, "the leader, %s, cannot reach %s at its address: %v",
-			m.clusterView.self, request.NodeID, err)
+		return refuse(ReasonUnreachable, "the leader, %s, cannot reach %s at its address, %s (%s)",
+			m.clusterView.self, request.NodeID, request.RaftAddr, whyUnreachable(err))
 	case who.DiskID != request.DiskID:
 		return refuse(ReasonDifferentDisk, "another node with the id %s responds at %s", request.NodeID, request.RaftAddr)
 	}

@@ -41,7 +41,7 @@ func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool
 		return NodeStatus{}, r
 	}
 	if err != nil {
-		return NodeStatus{}, refuse(ReasonUnreachable, "cannot reach a node at %s that can join: %v", raftAddr, err)
+		return NodeStatus{}, refuse(ReasonUnreachable, "cannot reach a node at %s that can join: %s", raftAddr, whyUnreachable(err))
 	}
 
 	own := m.handshake.binding.clusterID()

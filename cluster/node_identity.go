@@ -24,6 +24,10 @@ const (
 	ticketKeyFile = "ticket-key"
 )
 
+// takeNewID is the remedy for a node whose id is taken. A new id alone is not enough, because the node has saved the old one
+// in its data directory.
+const takeNewID = "stop the node, move its data directory aside, and start it with a new id"
+
 // identity returns the node's id, which the data directory stores. Raft counts votes by it, so a directory never
 // changes its id.
 func identity(dir, configured string) (string, error) {
@@ -40,8 +44,9 @@ func identity(dir, configured string) (string, error) {
 func keptIdentity(dir, configured string) (string, error) {
 	kept, err := readIdentity(dir, nodeIDFile, namePattern, logstore.BoltFile, logstore.WALDir)
 	if kept != "" && configured != "" && kept != configured {
-		return "", fmt.Errorf("this data directory belongs to node %q, not %q; correct the node id, or use another directory",
-			kept, configured)
+		return "", fmt.Errorf("this data directory belongs to node %[1]q, not %[2]q; if %[2]q is a new node, "+
+			"for example on a cloned machine, move %[3]s aside or use another directory; "+
+			"use the id %[1]q only on the original machine, because two nodes with one id can lose writes", kept, configured, dir)
 	}
 	return kept, err
 }

@@ -64,46 +64,6 @@ func choose(condition bool, yes, no string) string {
 	return no
 }
 
-func (n *Node) checkMembership() Check {
-	c := Check{Name: "member"}
-	if n.removed.Load() {
-		c.Detail = "this node was removed from the cluster"
-		return c
-	}
-	for _, s := range n.clusterView.servers() {
-		if s.ID == n.clusterView.self {
-			return Check{Name: "member", OK: true, Detail: s.Suffrage.String()}
-		}
-	}
-	// A node that is receiving a snapshot learns the list of members from that snapshot. So a snapshot in progress explains
-	// why the node is not listed yet.
-	c.Detail = cmp.Or(n.snapshots.files.Task(), n.membership.bootstrap.reason())
-	if c.Detail == "" {
-		c.Detail = n.whyNoMember()
-	}
-	if !n.membership.belongs() && n.cfg.BootstrapExpect == 0 {
-		c.Detail += "; " + n.cfg.DataDir + " contains no cluster data, so check that its disk is mounted"
-	}
-	c.Detail = oneLine(c.Detail)
-	return c
-}
-
-// whyNoMember explains why this node is missing from raft's configuration, if neither a bootstrap nor a join gave a reason.
-func (n *Node) whyNoMember() string {
-	rejected := n.membership.bootstrap.describeRejected()
-	switch {
-	case n.membership.belongs():
-		return "this node is not in the cluster's configuration yet"
-	case rejected != "":
-		return "this node has not joined a cluster yet; rejected peers: " + rejected
-	case len(n.cfg.Join) > 0:
-		return "this node has not joined a cluster yet: no address in --join responds as a member of a cluster"
-	default:
-		return "this node has not joined a cluster: start it with --bootstrap, --bootstrap-expect or --join, " +
-			"or add it with `syllecta cluster join`"
-	}
-}
-
 // maxReasonBytes limits how much text from other nodes the readiness report includes.
 const maxReasonBytes = 2 << 10
 
@@ -130,8 +90,8 @@ func (n *Node) checkLeader() Check {
 		c.Detail += "; this node is superseded by a recovered cluster; read the runbook with: syllecta manual emergencies/two-clusters.md"
 	}
 	// Name the peers that this node has rejected, because they may explain why there is no leader. For example, a recovery
-	// may have turned those peers into a separate cluster.
-	if rejected := n.membership.bootstrap.describeRejected(); rejected != "" {
+	// may have turned those peers into a separate cluster. A node without a cluster names them in checkMembership.
+	if rejected := n.membership.bootstrap.describeRejected(); rejected != "" && n.membership.belongs() {
 		c.Detail = oneLine(c.Detail + "; rejected peers: " + rejected)
 	}
 	if by := n.peers.saidRemoved(); len(by) > 0 {

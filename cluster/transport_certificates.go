@@ -73,7 +73,8 @@ func loadNodeCertificates(cfg Config, want raft.ServerID) (*nodeCertificates, er
 	files, err := NewReloaded(func() (nodeFiles, error) {
 		files, err := c.read(cfg)
 		if err == nil && want != "" && files.id != want {
-			err = fmt.Errorf("%s is the certificate of node %q, but this node is %q", cfg.NodeCertFile, files.id, want)
+			err = fmt.Errorf("%s is the certificate of node %q, but this node is %q; give each node its own certificate, "+
+				"for example with `syllecta tls init --update`", cfg.NodeCertFile, files.id, want)
 		}
 		if err == nil {
 			want = files.id // a reload must not change the node's id
@@ -232,11 +233,13 @@ func pathEnd(path []*x509.Certificate) time.Time {
 	return end
 }
 
+var errNoNodeCertificate = errors.New("not a node certificate")
+
 // nodeOf returns the node that a certificate names. It fails unless the certificate names a node of this cluster.
 func (c *nodeCertificates) nodeOf(leaf *x509.Certificate) (raft.ServerID, error) {
 	clusterName, id, err := ParseNodeURI(leaf)
 	if err != nil {
-		return "", fmt.Errorf("%s is not a node certificate: %w", describe(leaf), err)
+		return "", fmt.Errorf("%s is %w: %w", describe(leaf), errNoNodeCertificate, err)
 	}
 	if clusterName != c.clusterName {
 		return "", fmt.Errorf("%s belongs to node %q of cluster %q, not to cluster %q",

@@ -105,10 +105,11 @@ func (hs *handshake) checkPeer(kind stream, h hello) *Refusal {
 	return hs.clusterView.check(h.NodeID, h.DiskID)
 }
 
+// differentDisk names the removal last, because it cannot be undone.
 func differentDisk(id raft.ServerID) string {
-	return fmt.Sprintf("%s is a member with another data directory, for example after a lost disk or volume. "+
-		"Without its log and voting history it cannot continue as %s; "+
-		"remove %s from the cluster and let this machine join under a new id", id, id, id)
+	return fmt.Sprintf("%[1]s is a member with another data directory; if this machine is %[1]s, mount its disk or volume, "+
+		"and restart it; if it is a new machine, %[2]s; only if the data of %[1]s is lost for good, "+
+		"remove %[1]s from the cluster, and treat this machine as new", id, takeNewID)
 }
 
 func orNone(clusterID string) string {
