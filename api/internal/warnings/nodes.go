@@ -133,6 +133,10 @@ func (v *clusterView) noLeader() []types.Warning {
 		Text:   "The cluster has had no leader for " + types.Roughly(d) + ": nothing can be written",
 		Action: runbook("emergencies/majority-lost.md"),
 	}
+	if len(v.Nodes) == 0 { // the cluster may be healthy without this node
+		w.Text = v.NodeID + " knows no leader, because it has not joined a cluster"
+		w.Action = runbook("emergencies/cannot-join.md")
+	}
 	var superseded []string
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Reachable && n.Standing.Superseded {

@@ -54,6 +54,12 @@ func (n *threeNodes) want(t *testing.T, want ...string) {
 	}
 }
 
+func TestNodeWithoutClusterReportsNoOutage(t *testing.T) {
+	t.Parallel()
+	n := &threeNodes{status: cluster.Status{NodeID: "n4"}}
+	n.want(t, "error no_leader: n4 knows no leader, because it has not joined a cluster")
+}
+
 func TestWarningsOfNodes(t *testing.T) {
 	t.Parallel()
 	const day = 86_400_000

@@ -23,7 +23,7 @@ var nextSteps = map[string]string{
 	"unknown_node":     "list the members with: syllecta cluster status",
 	"unreachable":      "check that the node is running and that the address is correct, then try again",
 	"other_cluster":    "to add the node to this cluster, stop it and move its data directory aside",
-	"different_disk":   "mount the disk that it last used, or remove the member and join with a new id",
+	"different_disk":   "read the runbook with: syllecta manual emergencies/cannot-join.md",
 	"no_vote":          "make it a voter first: syllecta cluster promote NODE",
 	"not_caught_up":    "watch its progress with: syllecta cluster status --watch",
 	"change_pending":   "try again in a moment, or check the pending change with: syllecta cluster status",

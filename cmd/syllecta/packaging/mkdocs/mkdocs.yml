@@ -133,6 +133,7 @@ nav:
       - Find the right runbook: emergencies/README.md
       - Requests fail: emergencies/requests-failing.md
       - A node is down: emergencies/node-down.md
+      - A node cannot join: emergencies/cannot-join.md
       - A node is unreachable over HTTP: emergencies/node-unreachable.md
       - Replace a failed node: emergencies/replace-node.md
       - A cloned machine: emergencies/cloned-machine.md

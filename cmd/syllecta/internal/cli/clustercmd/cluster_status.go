@@ -46,6 +46,9 @@ works even if the cluster has no leader.
 			return watchCluster(f, ctx, c)
 		}
 		view, notes, err := readCluster(f, ctx, c)
+		if err == nil && view.Voters == 0 && !f.Term.JSON {
+			notes = append(notes, readinessNotes(f, ctx)...)
+		}
 		return printCluster(f, view, err, notes...)
 	})
 	return cmd
@@ -66,6 +69,17 @@ func readCluster(f *cli.AdminFlags, ctx context.Context, c *client.Client) (view
 		}
 	}
 	return view, notes, nil
+}
+
+// readinessNotes returns why the named servers are not ready. That is all that a node without a cluster has to show.
+func readinessNotes(f *cli.AdminFlags, ctx context.Context) (notes []string) {
+	probes, _ := probeAll(f, ctx, f.Addresses(), "") // the status is useful without the notes
+	for _, p := range probes {
+		if p.readyErr != nil && p.responds() {
+			notes = append(notes, p.url+"/readyz says: "+p.readyErr.Error())
+		}
+	}
+	return notes
 }
 
 func printCluster(f *cli.AdminFlags, view *types.Cluster, err error, notes ...string) error {

@@ -142,6 +142,9 @@ func (p *probe) isBusy() bool {
 	return ok && e.Code == "busy"
 }
 
+// hasNoCluster reports whether the node has said that it is not a member of a cluster.
+func (p *probe) hasNoCluster() bool { return p.view != nil && p.view.Voters == 0 }
+
 // node returns the member that has the probe's address, or nil.
 func (p *probe) node(v *types.Cluster) *types.Node {
 	if i := slices.IndexFunc(v.Nodes, func(n types.Node) bool { return n.NodeReport != nil && n.HTTPURL == p.url }); i >= 0 {
@@ -184,7 +187,7 @@ func diagnose(f *cli.AdminFlags, ctx context.Context) (*diagnosis, error) {
 }
 
 // bestProbe returns a probe with a view of the cluster, or nil if none has one. It prefers a node that knows the leader,
-// because a node that is cut off from the leader knows less.
+// because a node that is cut off from the leader knows less. A node without a cluster knows least.
 func bestProbe(probes []probe) *probe {
 	var best *probe
 	for i := range probes {
@@ -195,7 +198,9 @@ func bestProbe(probes []probe) *probe {
 		if p.view.LeaderID != "" {
 			return p
 		}
-		best = p
+		if best == nil || !p.hasNoCluster() {
+			best = p
+		}
 	}
 	return best
 }
@@ -234,7 +239,7 @@ func (d *diagnosis) checkConnections(best *probe, named, others []probe) {
 	all := slices.Concat(named, others)
 	reachesMember := slices.ContainsFunc(all, func(p probe) bool { return p.responds() && p.node(best.view) != nil })
 	switch {
-	case reachesMember:
+	case reachesMember, best.hasNoCluster():
 		d.addProbes(all, best.view)
 	case best.view.Forwards:
 		d.Summary += " This machine reaches the nodes only through " + best.url + "."
@@ -330,6 +335,10 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 			w.Code = codeNotReady
 			w.Text = " rejects requests: " + p.viewErr.Error()
 			w.Action = "read the runbook with: syllecta manual emergencies/requests-failing.md"
+		case p.readyErr != nil && p.hasNoCluster():
+			w.Code = codeNotReady
+			w.Text = " is not ready: " + p.readyErr.Error()
+			w.Action = "read the runbook with: syllecta manual emergencies/cannot-join.md"
 		case p.viewErr != nil, p.readyErr != nil && !explainedByNoLeader:
 			w.Code = codeNotReady
 			w.Text = " is not ready: " + cmp.Or(p.readyErr, p.viewErr).Error()
@@ -344,6 +353,9 @@ func (d *diagnosis) addProbes(probes []probe, v *types.Cluster) {
 
 // summarise says whether the cluster works, and which node leads it.
 func (d *diagnosis) summarise(v *types.Cluster) string {
+	if v.Voters == 0 {
+		return v.NodeID + " is not a member of a cluster."
+	}
 	health, _ := describeCluster(v)
 	if v.LeaderID == "" || v.FailureTolerance < 0 {
 		return v.ClusterName + " is unavailable; " + health + "."

@@ -157,3 +157,34 @@ func TestDoctorNotesThatThereAreNoBackups(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeWithoutClusterSaysWhy(t *testing.T) {
+	t.Parallel()
+	const reason = "ndoe1:4100 (the host name does not resolve)"
+	node := clitest.NewNode(t, func(w http.ResponseWriter, r *http.Request) {
+		switch r.URL.Path {
+		case "/readyz":
+			http.Error(w, "[-]member failed: "+reason, http.StatusServiceUnavailable)
+		case "/v1/admin/cluster":
+			io.WriteString(w, viewJSON("", "0 0 0"))
+		default:
+			io.WriteString(w, "{}")
+		}
+	})
+	env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
+	if out, _, _ := program.Run(t, env, "cluster", "status"); !strings.Contains(out, reason) {
+		t.Errorf("cluster status printed\n%s\nwant %q", out, reason)
+	}
+
+	out, _, _ := program.Run(t, env, "doctor")
+	for _, want := range []string{reason, "emergencies/cannot-join.md"} {
+		if !strings.Contains(out, want) {
+			t.Errorf("doctor printed\n%s\nwant %q", out, want)
+		}
+	}
+	for _, wrong := range []string{"is unavailable", "load balancer"} {
+		if strings.Contains(out, wrong) {
+			t.Errorf("doctor printed\n%s\nwant nothing about %q", out, wrong)
+		}
+	}
+}
