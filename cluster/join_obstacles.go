@@ -81,12 +81,8 @@ func isDialError(err error) bool {
 
 // whyNoGossip explains why gossip does not see a node that responds on its Raft port.
 func whyNoGossip(ctx context.Context, who hello) string {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
 	reason := "its Raft port responds, but gossip with " + who.GossipAddr + " fails: "
-	// The name is looked up again, because memberlist returns only the text of its errors.
-	host, _, _ := net.SplitHostPort(who.GossipAddr) // the other node has validated its address
-	_, err := net.DefaultResolver.LookupHost(ctx, host)
+	_, err := peerDialer.Addresses(ctx, who.GossipAddr)
 	if lookup, ok := errors.AsType[*net.DNSError](err); ok {
 		return reason + whyUnresolved(lookup)
 	}
