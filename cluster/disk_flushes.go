@@ -28,10 +28,16 @@ type flushReport struct {
 	// such a disk completes only one or two flushes while the leader makes up its mind.
 	Mean time.Duration
 	Age  time.Duration // the time since the last flush ended
+	// SlowTime is the total duration of the node's slowFlushes. HasSlowTime is false for a node of 0.11.0 or older.
+	SlowTime    time.Duration
+	HasSlowTime bool
 }
 
 // flush is one write to the log that has ended.
-type flush struct{ began, ended time.Time }
+type flush struct {
+	began, ended time.Time
+	number       uint64 // counts from the start of the process
+}
 
 func (f flush) took() time.Duration { return f.ended.Sub(f.began) }
 func (f flush) isSlow() bool        { return f.took() > slowFlush }
@@ -44,6 +50,8 @@ type flushWatch struct {
 	// slowSince is when the present period of slow flushes began, or zero. The period lasts while the median is slow, so
 	// an occasional fast flush of a throttled disk does not end it.
 	slowSince time.Time
+	slow      slowFlushes
+	count     uint64 // of all flushes
 }
 
 // note records a flush that has just ended.
@@ -54,30 +62,43 @@ func (w *flushWatch) note(took time.Duration) {
 	if len(w.recent) == recentFlushes {
 		w.recent = slices.Delete(w.recent, 0, 1)
 	}
-	w.recent = append(w.recent, flush{began: now.Add(-took), ended: now})
+	w.count++
+	latest := flush{began: now.Add(-took), ended: now, number: w.count}
+	w.recent = append(w.recent, latest)
+	w.slow = w.slow.advance(latest)
 	switch {
-	case w.median() <= slowFlush:
+	case medianDuration(w.recent) <= slowFlush:
 		w.slowSince = time.Time{}
 	case w.slowSince.IsZero():
 		w.slowSince = w.recent[slices.IndexFunc(w.recent, flush.isSlow)].began
 	}
 }
 
-// median returns the median duration of the recent flushes, of which there must be at least one. The caller holds mu.
-func (w *flushWatch) median() time.Duration {
-	var buffer [recentFlushes]time.Duration
-	durations := buffer[:len(w.recent)]
-	for i, f := range w.recent {
-		durations[i] = f.took()
+// medianDuration returns the median duration of the flushes, of which there must be at least one.
+func medianDuration(flushes []flush) time.Duration {
+	durations := make([]time.Duration, 0, recentFlushes) // on the stack for the call after each flush
+	for _, f := range flushes {
+		durations = append(durations, f.took())
 	}
 	slices.Sort(durations)
 	return durations[len(durations)/2]
 }
 
-// anySlow reports whether one of the recent flushes was slow. If so, it also returns when the last flush began.
+func totalDuration(flushes []flush) (sum time.Duration) {
+	for _, f := range flushes {
+		sum += f.took()
+	}
+	return sum
+}
+
+// anySlow reports whether a flush was slow lately. If so, it also returns when the last flush began that the peers should have
+// reported by now. Their reports may still lack the fast flushes that directly follow a slow one.
 func (w *flushWatch) anySlow() (lastBegan time.Time, ok bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if last, ongoing := w.slow.ongoing(); ongoing {
+		return last.began, true
+	}
 	if !slices.ContainsFunc(w.recent, flush.isSlow) {
 		return time.Time{}, false
 	}
@@ -90,17 +111,20 @@ func (w *flushWatch) report() flushReport {
 	if len(w.recent) < recentFlushes {
 		return flushReport{}
 	}
-	var sum time.Duration
-	for _, f := range w.recent {
-		sum += f.took()
+	return flushReport{
+		Reported:    true,
+		Mean:        totalDuration(w.recent) / recentFlushes,
+		Age:         time.Since(w.recent[recentFlushes-1].ended),
+		SlowTime:    totalDuration(w.slow),
+		HasSlowTime: true,
 	}
-	return flushReport{Reported: true, Mean: sum / recentFlushes, Age: time.Since(w.recent[recentFlushes-1].ended)}
 }
 
-// slowDisk describes the recent flushes of a disk that is slow.
+// slowDisk describes the slow flushes of a disk that is slow or erratic.
 type slowDisk struct {
 	median    time.Duration
-	lastBegan time.Time // when the last flush began
+	lastBegan time.Time     // when the last slow flush began
+	slowTime  time.Duration // their total duration if the disk is erratic, and otherwise 0
 }
 
 // slowDisk reports whether the disk is slow: all recent flushes were slow, and the period of slow flushes spans at least
@@ -113,12 +137,18 @@ func (w *flushWatch) slowDisk() (slowDisk, bool) {
 		return slowDisk{}, false
 	}
 	last := w.recent[recentFlushes-1]
-	return slowDisk{median: w.median(), lastBegan: last.began}, last.ended.Sub(w.slowSince) >= slowDiskAfter
+	return slowDisk{median: medianDuration(w.recent), lastBegan: last.began}, last.ended.Sub(w.slowSince) >= slowDiskAfter
 }
 
 // isOutrunBy reports whether a peer's disk is much faster than the slow one.
 func (d slowDisk) isOutrunBy(peer peerStatus) bool {
-	return peer.flushedSince(d.lastBegan) && peer.reply.Facts.Flushes.Mean*fasterBy <= d.median
+	report := peer.reply.Facts.Flushes
+	// The peer's disk may be just as erratic, and merely be between two slow flushes.
+	steadier := report.HasSlowTime && report.SlowTime*fasterBy <= d.slowTime
+	if d.slowTime > 0 && !steadier {
+		return false
+	}
+	return peer.flushedSince(d.lastBegan) && report.Mean*fasterBy <= d.median
 }
 
 // flushedSince reports whether the peer has reported a flush that ended at about the given time, or later. A follower

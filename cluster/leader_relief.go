@@ -21,7 +21,7 @@ const (
 // relief is a transfer of leadership that would help the cluster.
 type relief struct {
 	to []raft.Server // the voters that may take over
-	// ownFlush is how long this node's flushes take, if a slow disk is the reason. It is 0 if the reason is a shortage.
+	// ownFlush is how long this node's slow flushes take, if a slow disk is the reason. It is 0 if the reason is a shortage.
 	ownFlush time.Duration
 }
 
@@ -77,6 +77,9 @@ func (w *capacityWatch) findRelief() (relief, bool) {
 	}
 
 	own, slow := w.peers.flushes.slowDisk()
+	if !slow {
+		own, slow = w.peers.flushes.erraticDisk()
+	}
 	if !slow || time.Since(w.leftForSlownessAt) < slowTransferEvery {
 		return relief{}, false
 	}

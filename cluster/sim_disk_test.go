@@ -19,6 +19,9 @@ type simDisk struct {
 	flush atomic.Int64 // nanoseconds
 	rests atomic.Int64 // how often it was to note where it ends
 
+	slowEvery atomic.Int64 // if set, only one of so many writes takes the time in the field flush
+	writes    atomic.Int64
+
 	held    atomic.Bool // flushes of entries do not end
 	off     atomic.Bool // the power has failed
 	spared  atomic.Bool // the flush under way ended just before the power failed
@@ -53,7 +56,13 @@ func newSimDisk() *simDisk { return &simDisk{Store: memoryStore{raft.NewInmemSto
 // NoteRest implements logstore.RestNoter.
 func (d *simDisk) NoteRest() error { d.rests.Add(1); return nil }
 
-func (d *simDisk) write() { time.Sleep(time.Duration(d.flush.Load())) }
+func (d *simDisk) write() {
+	took := time.Duration(d.flush.Load())
+	if n := d.slowEvery.Load(); n > 0 && d.writes.Add(1)%n != 0 {
+		took = min(took, simUsualFlush)
+	}
+	time.Sleep(took)
+}
 
 // StoreLogs implements raft.LogStore.
 func (d *simDisk) StoreLogs(logs []*raft.Log) error {

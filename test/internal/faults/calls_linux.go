@@ -15,7 +15,7 @@ import (
 // does not slow down their other calls.
 type Calls struct {
 	thread testcluster.Thread
-	delay  atomic.Int64 // nanoseconds
+	delay  atomic.Pointer[func() time.Duration]
 	fail   atomic.Bool
 	harmed atomic.Int64
 }
@@ -36,11 +36,13 @@ func newCalls(t *testing.T, numbers []uint32) *Calls {
 	t.Helper()
 	testcluster.NeedRoot(t)
 	c := &Calls{thread: testcluster.NewThread()}
+	c.Delay(0)
 	t.Cleanup(func() { close(c.thread) })
 	var delayed sync.WaitGroup
 	t.Cleanup(delayed.Wait)
 	err := intercept(t, c.thread, numbers, func(call heldCall) {
-		switch delay := time.Duration(c.delay.Load()); {
+		nextDelay := *c.delay.Load()
+		switch delay := nextDelay(); {
 		case c.fail.Load():
 			c.harmed.Add(1)
 			call.finish(unix.EIO)
@@ -67,7 +69,10 @@ func newCalls(t *testing.T, numbers []uint32) *Calls {
 func (c *Calls) Do(f func() error) error { return c.thread.Do(f) }
 
 // Delay makes each call take that much longer. Concurrent calls do not wait for each other.
-func (c *Calls) Delay(d time.Duration) { c.delay.Store(int64(d)) }
+func (c *Calls) Delay(d time.Duration) { c.DelayBy(func() time.Duration { return d }) }
+
+// DelayBy is like Delay, but asks next for each call's delay, one call at a time.
+func (c *Calls) DelayBy(next func() time.Duration) { c.delay.Store(&next) }
 
 // Fail makes each call fail with EIO.
 func (c *Calls) Fail() { c.fail.Store(true) }
@@ -75,7 +80,7 @@ func (c *Calls) Fail() { c.fail.Store(true) }
 // Heal lets new calls pass unchanged.
 func (c *Calls) Heal() {
 	c.fail.Store(false)
-	c.delay.Store(0)
+	c.Delay(0)
 }
 
 // Harmed returns how many calls were delayed or failed.
