@@ -36,6 +36,8 @@ const (
 
 	// MaxWait limits Call.Wait.
 	MaxWait = propose.MaxWait
+	// OverdueAfter is how long a write may stay uncommitted before the cluster is to blame if its caller leaves.
+	OverdueAfter = propose.OverdueAfter
 	// MaxCallsPerProposal limits one Propose.
 	MaxCallsPerProposal = propose.MaxCallsPerProposal
 )

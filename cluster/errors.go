@@ -22,6 +22,8 @@ var (
 	ErrOverloaded = propose.ErrOverloaded
 	// ErrQueuedTooLong means that the time ran out in the leader's queue. It wraps ErrUnavailable.
 	ErrQueuedTooLong = propose.ErrQueuedTooLong
+	// ErrOverdue accompanies another error if the caller canceled a write that was still uncommitted after OverdueAfter.
+	ErrOverdue = propose.ErrOverdue
 	// ErrStorageFull means that the free disk space is below its configured minimum, the floor. The cluster then rejects
 	// claims and new events, and refuses to save a result for a key that is not locked. The holder of a lock can still save
 	// its result, as long as the result fits on the disk.

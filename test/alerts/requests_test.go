@@ -50,8 +50,12 @@ func addSource(t *testing.T, c *harness.Cluster, secrets ...string) {
 }
 
 func postWebhook(n *harness.Node, secret string, id int) harness.Answer {
+	return postWebhookWith(harness.NewClient(n.URL(), ""), secret, id)
+}
+
+func postWebhookWith(c *harness.Client, secret string, id int) harness.Answer {
 	body := fmt.Appendf(nil, `{"id":"evt_%d","type":"paid"}`, id)
-	return harness.NewClient(n.URL(), "").Call(http.MethodPost, "/v1/t/acme/webhooks/generic", body,
+	return c.Call(http.MethodPost, "/v1/t/acme/webhooks/generic", body,
 		"X-Syllecta-Signature", webhook.SignGeneric(secret, body, time.Now()))
 }
 

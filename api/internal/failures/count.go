@@ -37,6 +37,8 @@ const (
 	Anybody
 	// Overload means that the leader has rejected a new claim in order to finish started work.
 	Overload
+	// Overdue means that the caller has given up on a slow commit. As with Tenant, the tenant's own load may be the cause.
+	Overdue
 
 	origins = iota
 )

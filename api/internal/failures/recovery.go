@@ -90,3 +90,18 @@ func (w *Watch) forgetOutage(now time.Time) {
 	}
 	w.outage = outage{}
 }
+
+// ForgetOverdue ends the incidents that slow commits have caused. Call it before Sample, while commits are known to be fast.
+// Successes on the same route may never come, because clients batch, renew and release mostly while the cluster is slow.
+func (w *Watch) ForgetOverdue(now time.Time) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	mostlyOverdue := func(p periodCounts) bool { return p.mostFailed() && p.origin() == Overdue }
+	for _, r := range w.routes {
+		for _, h := range r.histories {
+			if now.Sub(h.lastFailure) >= recoveryTime {
+				h.periods = slices.DeleteFunc(h.periods, mostlyOverdue)
+			}
+		}
+	}
+}

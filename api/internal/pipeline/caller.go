@@ -43,6 +43,9 @@ type Caller struct {
 	nodeFull bool
 	// overloaded says that the leader has rejected claims of this request in order to finish started work.
 	overloaded bool
+	// overdueCode is the error code under which the request counts as failed if its client has left. It is "" unless the
+	// cluster has kept the request waiting for cluster.OverdueAfter.
+	overdueCode string
 	// ticketRefused says that the leader has not accepted the ticket of this node's latest forwarded request.
 	ticketRefused bool
 	// forwardErr is why the latest attempt to forward the request got no response. It is nil after a response.

@@ -2,8 +2,11 @@ package pipeline
 
 import (
 	"cmp"
+	"errors"
 	"net/http"
+	"slices"
 	"strings"
+	"time"
 
 	"github.com/syllecta/syllecta/api/internal/failures"
 	"github.com/syllecta/syllecta/api/internal/problem"
@@ -21,6 +24,9 @@ func (s *Server) AddFacts(f *cluster.APIFacts) {
 		if n.LeaderlessFor() > 0 {
 			s.failures.NoteNoLeader(now)
 		}
+		if !n.IsLeader() || !s.commitsOverdue.Load() {
+			s.failures.ForgetOverdue(now)
+		}
 	}
 	f.Requests.Failing, f.Requests.ServedTenants = s.failures.Sample(now)
 }
@@ -28,15 +34,55 @@ func (s *Server) AddFacts(f *cluster.APIFacts) {
 // countResult counts a finished HTTP request.
 func (x *exchange) countResult() {
 	outcome := cmp.Or(x.leaderCode, x.outcome)
+	overdue := outcome == outcomeCallerGone && x.overdueCode != ""
+	if overdue {
+		outcome = x.overdueCode
+	}
+	leftEarly := x.r.Context().Err() != nil && !overdue
 	switch {
 	case x.route.Role == RolePublic, x.route.Role == RoleAdmin, x.route.Unwatched, x.route == x.s.unmatched:
-	case failures.IsFailure(outcome) && x.r.Context().Err() != nil: // the client may have caused the failure by leaving
+	case failures.IsFailure(outcome) && leftEarly: // the client may have caused the failure by leaving
+	case x.route.Role == RoleProvider && overdue:
+		x.countWebhook(x.overdueCode)
 	case x.route.Role == RoleProvider:
-		x.countWebhook()
+		x.countWebhook(x.outcome)
 	case x.overflow:
 		x.countOverflow()
 	default:
 		x.CountResult(x.route.meter, outcome)
+	}
+}
+
+// noteOverdueWrite examines the error of an attempt at this node. Only the leader can tell a slow commit from a wait for a
+// lock, so it also counts the writes that a follower has forwarded, and has canceled because its client left.
+func (c *Caller) noteOverdueWrite(err error) {
+	switch {
+	case !errors.Is(err, cluster.ErrOverdue):
+	case errors.Is(err, cluster.ErrOverloaded):
+		c.overdueCode = problem.Busy.Code
+	default:
+		c.overdueCode = problem.OutcomeUnknown.Code
+		c.s.commitsOverdue.Store(true)
+	}
+}
+
+// writeOutcomes are the usual successes that need a commit. Reads and replays are fast even on a slow disk.
+var writeOutcomes = []string{"granted", "stored", "accepted"}
+
+// noteSuccess looks for proof that commits are fast again.
+func (c *Caller) noteSuccess(outcome string) {
+	if !c.s.commitsOverdue.Load() {
+		return
+	}
+	if slices.Contains(writeOutcomes, outcome) && time.Since(c.start) < cluster.OverdueAfter {
+		c.s.commitsOverdue.Store(false)
+	}
+}
+
+// noteOverdueForward examines a request that has stopped looking for a leader. No leader can count that request.
+func (c *Caller) noteOverdueForward(began time.Time) {
+	if c.cannotReachLeader() && !c.ambiguous && time.Since(began) >= cluster.OverdueAfter {
+		c.overdueCode = problem.NoLeader.Code
 	}
 }
 
@@ -46,11 +92,14 @@ func (c *Caller) CountResult(m *Meter, outcome string) {
 	switch {
 	case c.principal.role != RoleTenant, outcome == outcomeCallerGone, c.isRetriedByFollower(outcome):
 	case !failures.IsFailure(outcome):
+		c.noteSuccess(outcome)
 		m.results.Served(c.principal.tenant.ID)
 	case c.overloaded && outcome == problem.Busy.Code:
 		m.results.Failed(c.principal.tenant.ID, outcome, failures.Overload)
 	case c.cannotBeProvoked(outcome):
 		m.results.Failed(c.principal.tenant.ID, outcome, failures.Cluster)
+	case outcome == c.overdueCode:
+		m.results.Failed(c.principal.tenant.ID, outcome, failures.Overdue)
 	default:
 		m.results.Failed(c.principal.tenant.ID, outcome, failures.Tenant)
 	}
@@ -80,8 +129,7 @@ func (c *Caller) cannotBeProvoked(code string) bool {
 // countWebhook counts a provider's request. Anybody can send one, so it counts only if it is addressed to an existing
 // source, and then only if the cluster has accepted or failed it. If the leader has responded to a follower with an error,
 // the leader does the counting, because only the leader knows whether the signature was right.
-func (x *exchange) countWebhook() {
-	code := x.outcome
+func (x *exchange) countWebhook(code string) {
 	accepted := x.status < http.StatusMultipleChoices && code != OutcomeHandshake
 	failed := failures.IsFailure(code) && !x.isRetriedByFollower(code)
 	counts := accepted || failed
@@ -93,9 +141,12 @@ func (x *exchange) countWebhook() {
 	switch {
 	case tenant == 0:
 	case !failed:
+		x.noteSuccess(code)
 		results.Served(tenant)
 	case x.cannotBeProvoked(code), code == problem.NoKEK.Code:
 		results.Failed(tenant, code, failures.Cluster)
+	case verified && code == x.overdueCode:
+		results.Failed(tenant, code, failures.Overdue)
 	case verified:
 		results.Failed(tenant, code, failures.Tenant)
 	case code == problem.Busy.Code, code == problem.NoLeader.Code:

@@ -30,6 +30,7 @@ const (
 // election, the request waits. If op returns a *problem.Problem, the request ends with that problem.
 func (c *Caller) OnLeader(ctx context.Context, op func() error) error {
 	wait := leaderWait{c: c}
+	began := time.Now()
 	for {
 		c.lastResort = nil
 		err := error(cluster.ErrNotLeader)
@@ -39,6 +40,7 @@ func (c *Caller) OnLeader(ctx context.Context, op func() error) error {
 		if err == nil {
 			return nil
 		}
+		c.noteOverdueWrite(err)
 		result, err := c.afterFailure(ctx, err)
 		switch result {
 		case responded:
@@ -47,6 +49,7 @@ func (c *Caller) OnLeader(ctx context.Context, op func() error) error {
 			c.ambiguous = c.resend != resendRead
 		}
 		if !wait.next(ctx) {
+			c.noteOverdueForward(began)
 			if c.lastResort != nil {
 				return c.lastResort()
 			}

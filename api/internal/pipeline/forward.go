@@ -140,10 +140,15 @@ func (c *Caller) forward(ctx context.Context, leader cluster.Peer, f forwarding)
 	}
 }
 
+// cannotReachLeader reports whether forwarding has failed for another reason than the client's leaving.
+func (c *Caller) cannotReachLeader() bool {
+	return c.forwardErr != nil && !errors.Is(c.forwardErr, context.Canceled)
+}
+
 // logForwardError logs why this node could not reach the leader. Call it when a request gives up, and not after each attempt,
 // because attempts also fail during every change of leader.
 func (c *Caller) logForwardError() {
-	if c.forwardErr == nil || errors.Is(c.forwardErr, context.Canceled) {
+	if !c.cannotReachLeader() {
 		return
 	}
 	now := c.Now()

@@ -66,6 +66,7 @@ type Server struct {
 	keyHasher       atomic.Pointer[keyHasher]
 	tickets         *usedTickets
 	failures        failures.Watch
+	commitsOverdue  atomic.Bool // a write was overdue, and none was committed in time since
 	expiredKeys     expiredKeys
 	forwardLoggedAt atomic.Pointer[time.Time] // see logForwardError
 

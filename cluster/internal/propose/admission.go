@@ -15,7 +15,8 @@ import (
 // If all calls are rejected, it returns ErrOverloaded. Otherwise it proposes the remaining calls in their order, and the
 // result of a rejected claim has the Outcome 0.
 func (p *Proposer) ProposePaced(ctx context.Context, calls []Call, isNew func(fsm.Claim) bool) (_ []fsm.Result, _ Receipt, err error) {
-	if p.pacer.admitAll(time.Now(), calls) {
+	arrived := time.Now()
+	if p.pacer.admitAll(arrived, calls) {
 		return p.Propose(ctx, calls)
 	}
 
@@ -41,7 +42,7 @@ func (p *Proposer) ProposePaced(ctx context.Context, calls []Call, isNew func(fs
 	// A batch has a single response, so a wait would also delay its saves, renewals and replays.
 	mustWait := d.wait > 0 && len(claims) == len(calls)
 	if mustWait && !ctxtime.Sleep(ctx, d.wait) {
-		return nil, Receipt{}, ErrOverloaded
+		return nil, Receipt{}, markIfOverdue(ctx, ErrOverloaded, arrived)
 	}
 	return p.proposeWithout(ctx, calls, d.rejected)
 }

@@ -225,6 +225,8 @@ type batch struct {
 	// Proposer.suspect sets these fields when raft gives up on the entry without knowing its outcome.
 	index     uint64    // the entry's index in the log; 0 until then
 	suspectAt time.Time // when raft gave up
+
+	firstAttempts map[fsm.RecordID]time.Time // see Proposer.noteAbandoned
 }
 
 func (b *batch) add(c *pendingCall) {

@@ -64,6 +64,7 @@ var (
 	ErrOutcomeUnknown = errors.New("the outcome is unknown")
 	ErrOverloaded     = fmt.Errorf("%w: started work must finish first", ErrBusy)
 	ErrQueuedTooLong  = fmt.Errorf("%w: the request was still queued", ErrUnavailable)
+	ErrOverdue        = errors.New("the caller left while the write was overdue")
 )
 
 // Config holds the dependencies of a Proposer. NowMs, Machine and CheckLevel are called with the proposer's mutex held, so
@@ -184,7 +185,11 @@ func (p *Proposer) await(ctx context.Context, pr *proposal) error {
 	case <-pr.done:
 		return pr.err
 	case <-ctx.Done():
-		return p.abandon(pr, ctx.Err() == context.DeadlineExceeded)
+		err := p.abandon(pr, ctx.Err() == context.DeadlineExceeded)
+		if since, uncommitted := p.noteAbandoned(pr); uncommitted && err != nil {
+			return markIfOverdue(ctx, err, since)
+		}
+		return err
 	}
 }
 
