@@ -57,6 +57,7 @@ type prometheus struct {
 	caFile     string       // set if the nodes use TLS
 	host       *faults.Host // set if the nodes run in a virtual network
 	extraRules string       // a second rule file
+	exporter   string       // the address of a node exporter, which is scraped as a second job
 
 	t       *testing.T
 	dir     string
@@ -100,10 +101,15 @@ func (p *prometheus) configure(scrapeTimeout string) {
 	if p.caFile != "" {
 		scheme = fmt.Sprintf("scheme: https, tls_config: {ca_file: %q}", p.caFile)
 	}
-	p.write("config.yml", fmt.Sprintf(`global: {scrape_interval: 2s, evaluation_interval: 2s}
+	config := fmt.Sprintf(`global: {scrape_interval: 2s, evaluation_interval: 2s}
 rule_files: [alerts.yml, extra.yml]
-scrape_configs: [{job_name: prod, scrape_timeout: %s, %s, static_configs: [{targets: %s}]}]
-`, scrapeTimeout, scheme, harness.Encode(p.targets)))
+scrape_configs:
+- {job_name: prod, scrape_timeout: %s, %s, static_configs: [{targets: %s}]}
+`, scrapeTimeout, scheme, harness.Encode(p.targets))
+	if p.exporter != "" {
+		config += fmt.Sprintf("- {job_name: node, static_configs: [{targets: [%q]}]}\n", p.exporter)
+	}
+	p.write("config.yml", config)
 }
 
 // reconnect makes Prometheus open new connections to the nodes, which it does when a job's settings change.
