@@ -70,8 +70,8 @@ var samplePrograms = map[string]struct {
 
 var typeScriptImport = regexp.MustCompile(`(?m)^import .*\n`)
 
-// TestSamples runs all samples of the description, as one program for each language. The server wants exactly the requests of the
-// examples, and has the responses to them.
+// TestSamples runs all samples of the description, as one program for each language. They call a follower. Its leader wants exactly
+// the requests of the examples, and has the responses to them.
 func TestSamples(t *testing.T) {
 	testcluster.Long(t)
 	testcluster.NotUnderRace(t, "it only drives another program")
@@ -89,12 +89,13 @@ func TestSamples(t *testing.T) {
 			case "Go":
 			case "Shell":
 				testcluster.Need(t, "bash", "curl")
+			case "Python":
+				command[0] = pythonWithRequests(t)
 			default:
 				testcluster.Need(t, command[0])
 			}
 			s := &sampleServer{t: t, expected: expected}
-			v := httptest.NewServer(s)
-			defer v.Close()
+			v := startFollowerOf(t, s)
 			var samples strings.Builder
 			for _, sample := range s.expected {
 				fmt.Fprintf(&samples, program.each, sample.Source)
@@ -127,6 +128,49 @@ func TestSamples(t *testing.T) {
 			}
 		})
 	}
+}
+
+// pythonWithRequests also tries the system's Python, because only that one sees the system's packages.
+func pythonWithRequests(t *testing.T) string {
+	for _, python := range []string{"python3", "/usr/bin/python3"} {
+		if exec.Command(python, "-c", "import requests").Run() == nil {
+			return python
+		}
+	}
+	testcluster.Missing(t, "Python's requests is not installed: apt-get install python3-requests")
+	return ""
+}
+
+// startFollowerOf imitates a follower with the default settings. It forwards webhooks and the admin's requests, and redirects
+// all others to another port, with a ticket in place of the API key.
+func startFollowerOf(t *testing.T, api http.Handler) *httptest.Server {
+	const tenant = "Bearer ck_sample"
+	leader := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if query := r.URL.Query(); query.Has("ticket") {
+			query.Del("ticket")
+			r.URL.RawQuery = query.Encode()
+			r.Header.Set("Authorization", tenant)
+		}
+		api.ServeHTTP(w, r)
+	}))
+	t.Cleanup(leader.Close)
+
+	follower := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		isWebhook := strings.HasPrefix(r.URL.Path, "/v1/webhooks/")
+		if isWebhook || r.Header.Get("Authorization") != tenant {
+			api.ServeHTTP(w, r)
+			return
+		}
+		query := r.URL.Query()
+		query.Set("ticket", "sample")
+		w.Header().Set("Location", leader.URL+r.URL.Path+"?"+query.Encode())
+		w.Header().Set("Syllecta-Leader", leader.URL)
+		w.Header().Set("Content-Type", "application/problem+json")
+		w.WriteHeader(http.StatusTemporaryRedirect)
+		fmt.Fprintf(w, `{"status":307,"code":"not_leader","leader":%q}`, leader.URL)
+	}))
+	t.Cleanup(follower.Close)
+	return follower
 }
 
 // sampleServer knows which requests come, in which order.

@@ -69,7 +69,7 @@ func Parse(document []byte) (*Description, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the description: %w", err)
 	}
-	closeObjects(tree)
+	tighten(tree)
 	c := jsonschema.NewCompiler()
 	c.AssertFormat()
 	if err := c.AddResource(documentURL, tree); err != nil {
@@ -83,20 +83,26 @@ func Parse(document []byte) (*Description, error) {
 	}, nil
 }
 
-// closeObjects makes schemas refuse fields that they do not describe, so that tests notice undocumented fields. The
+// tighten makes schemas refuse fields that they do not describe, so that tests notice undocumented fields. The
 // published document does not refuse them, because a client must still accept the responses of a newer server.
-func closeObjects(node any) {
+// It also enables the keywords that the document hides from client generators with the prefix "x-".
+func tighten(node any) {
 	switch node := node.(type) {
 	case []any:
 		for _, child := range node {
-			closeObjects(child)
+			tighten(child)
 		}
 	case map[string]any:
 		for _, child := range node {
-			closeObjects(child)
+			tighten(child)
 		}
 		if _, described := node["properties"].(map[string]any); described && node["type"] == "object" {
 			node["additionalProperties"] = false
+		}
+		for _, keyword := range []string{"anyOf", "properties"} {
+			if hidden, ok := node["x-"+keyword]; ok {
+				node[keyword] = hidden
+			}
 		}
 	}
 }

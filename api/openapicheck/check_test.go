@@ -69,3 +69,21 @@ func TestCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestHiddenKeywordsAreChecked(t *testing.T) {
+	t.Parallel()
+	const visible = `"properties": {"code": {"enum": ["not_found"]}}`
+	header := http.Header{"Content-Type": {"application/problem+json"}}
+	for _, hidden := range []string{`"x-` + visible[1:], `"x-anyOf": [{` + visible + `}]`} {
+		d, err := Parse([]byte(strings.Replace(document, visible, hidden, 1)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for response, valid := range map[string]bool{`{"code":"not_found"}`: true, `{"code":"gone"}`: false} {
+			err := d.Check(&Exchange{"PUT", "/things/a", nil, 404, header, []byte(response)})
+			if (err == nil) != valid {
+				t.Errorf("%s with %s: got %v, want it valid: %t", response, hidden, err, valid)
+			}
+		}
+	}
+}

@@ -1,8 +1,10 @@
 package releases
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 )
@@ -42,6 +44,8 @@ func TestHTTPAPIStays(t *testing.T) {
 	t.Parallel()
 	tool := install(t, oasdiff)
 	breaks := func(old, description string) string {
+		old = withoutGeneratorHints(t, old)
+		description = withoutGeneratorHints(t, description)
 		return strings.TrimSpace(run(t, "", tool, "breaking", old, description, "--format=json", "--severity-levels=oasdiff-levels.txt"))
 	}
 	const file = "/api/openapi.json"
@@ -58,6 +62,49 @@ func TestHTTPAPIStays(t *testing.T) {
 	for _, name := range []string{"/v1/record/renew", "waitMs", "leaderGapMs"} {
 		if !strings.Contains(found, name) {
 			t.Errorf("oasdiff does not notice when %s is renamed", name)
+		}
+	}
+}
+
+// withoutGeneratorHints returns the path of a copy of a description, in the notation that releases before 0.12.0 used. Later ones
+// describe the same JSON in a way that suits client generators, and oasdiff would take that for a change of the API.
+func withoutGeneratorHints(t *testing.T, file string) string {
+	var document any
+	must(t, json.Unmarshal([]byte(read(t, file)), &document))
+	removeGeneratorHints(document)
+	text, err := json.Marshal(document)
+	must(t, err)
+	plain := filepath.Join(t.TempDir(), "openapi.json")
+	must(t, os.WriteFile(plain, text, 0o600))
+	return plain
+}
+
+func removeGeneratorHints(node any) {
+	switch node := node.(type) {
+	case []any:
+		for _, child := range node {
+			removeGeneratorHints(child)
+		}
+	case map[string]any:
+		for _, child := range node {
+			removeGeneratorHints(child)
+		}
+		if node["format"] == "int64" {
+			delete(node, "format")
+		}
+		if properties, ok := node["x-properties"]; ok {
+			node["properties"] = properties
+		}
+		if alternatives, ok := node["x-anyOf"]; ok {
+			clear(node)
+			node["anyOf"] = alternatives
+		}
+		text := map[string]any{"type": "string"}
+		textOrList := []any{text, map[string]any{"type": "array", "items": text}}
+		if reflect.DeepEqual(node["anyOf"], textOrList) {
+			delete(node, "anyOf")
+			node["type"] = []string{"string", "array"}
+			node["items"] = text
 		}
 	}
 }

@@ -482,7 +482,8 @@ func (d *description) problemResponse(kinds []*problem.Kind, examples object) ob
 		text = append(text, fmt.Sprintf("`%s`: %s.", k.Code, k.Title))
 	}
 
-	schema := obj("$ref", "#/components/schemas/Problem", "properties", obj("code", obj("enum", codes)))
+	// The codes are in an extension, because generators turn a reference with properties beside it into a type without fields.
+	schema := obj("$ref", "#/components/schemas/Problem", "x-properties", obj("code", obj("enum", codes)))
 	content := obj("application/problem+json", obj("schema", schema, "examples", examples))
 	if kinds[0] == problem.HeadersTooLarge {
 		plainText := obj("type", "string", "description", "Returned if the headers exceed about 64 KiB.")
@@ -565,6 +566,10 @@ type field struct {
 	schema    object
 }
 
+func (f field) describedSchema() object {
+	return append(slices.Clip(f.schema), entry{"description", f.doc})
+}
+
 // fieldsOf returns the JSON fields of a struct, including those of embedded structs. request says whether the struct is a request
 // or a response.
 func (d *description) fieldsOf(t reflect.Type, request bool) (fields []field) {
@@ -628,7 +633,11 @@ var formatSchemas = map[string]object{
 	"text":        obj("type", "string"),
 	"headers": obj(
 		"type", "object",
-		"additionalProperties", obj("type", []string{"string", "array"}, "items", obj("type", "string")),
+		// From a list of types, generators would keep only the string.
+		"additionalProperties", obj("anyOf", []object{
+			obj("type", "string"),
+			obj("type", "array", "items", obj("type", "string")),
+		}),
 	),
 }
 
@@ -666,9 +675,9 @@ func (d *description) schemaOf(t reflect.Type, tag reflect.StructTag, request bo
 		if minimum == nil && maximum != nil {
 			minimum = int64(0)
 		}
-		return obj("type", "integer", "minimum", minimum, "maximum", maximum)
+		return obj("type", "integer", "format", integerFormat(tag), "minimum", minimum, "maximum", maximum)
 	case reflect.Uint64, reflect.Uint32:
-		return obj("type", "integer", "minimum", int64(0))
+		return obj("type", "integer", "format", integerFormat(tag), "minimum", int64(0))
 	case reflect.Slice:
 		items := d.schemaOf(t.Elem(), tag, request)
 		return obj("type", "array", "items", items, "minItems", limitIn(tag, "minItems"), "maxItems", limitIn(tag, "maxItems"))
@@ -707,15 +716,11 @@ func isUnion(t reflect.Type) bool { return t.NumField() > 0 && t.Field(0).Tag.Ge
 // fewer fields than a response of the same type. If a type therefore needs a second schema, the name of the second schema
 // gets the suffix "Request".
 //
-// A union gets no schema of its own. For a union, component returns the list of its alternatives.
+// A union is not added to d.schemas. For a union, component returns the schema itself.
 func (d *description) component(t reflect.Type, request bool) object {
 	name := t.Name()
 	if isUnion(t) {
-		var all []object
-		for i := 1; i < t.NumField(); i++ {
-			all = append(all, d.component(codec.ValueType(t.Field(i).Type), request))
-		}
-		return obj("anyOf", all)
+		return d.unionSchema(t, request)
 	}
 
 	properties := obj()
@@ -725,7 +730,7 @@ func (d *description) component(t reflect.Type, request bool) object {
 		if f.required {
 			required = append(required, f.name)
 		}
-		properties.add(f.name, append(slices.Clip(f.schema), entry{"description", f.doc}))
+		properties.add(f.name, f.describedSchema())
 	}
 	s := obj("type", "object", "description", d.comments.of(name), "properties", properties, "required", required)
 

@@ -121,10 +121,11 @@ func typeScriptSample(op *operation, e *Example) string {
 	return b.String()
 }
 
+// pythonSample uses the package requests, because urllib does not follow the redirect of a write.
 func pythonSample(op *operation, e *Example) string {
 	var b strings.Builder
-	b.WriteString("import json\nfrom urllib.request import Request, urlopen\n\nrequest = Request(\n")
-	fmt.Fprintf(&b, "    f\"{server}%s\",\n    method=%q,\n    headers={\n", e.Path, e.Method)
+	fmt.Fprintf(&b, "import requests\n\nresponse = requests.%s(\n", strings.ToLower(e.Method))
+	fmt.Fprintf(&b, "    f\"{server}%s\",\n    headers={\n", e.Path)
 	if by := credentialsFor(op); by.snake != "" {
 		fmt.Fprintf(&b, "        \"Authorization\": f\"Bearer {%s}\",\n", by.snake)
 	}
@@ -135,9 +136,9 @@ func pythonSample(op *operation, e *Example) string {
 	case e.Header != "":
 		fmt.Fprintf(&b, "    data=b'%s',\n", e.Body)
 	case e.Body != "":
-		fmt.Fprintf(&b, "    data=json.dumps(%s).encode(),\n", pythonNotation.write(e.Body, "    "))
+		fmt.Fprintf(&b, "    json=%s,\n", pythonNotation.write(e.Body, "    "))
 	}
-	b.WriteString(")\nwith urlopen(request) as response:\n    result = json.load(response)")
+	b.WriteString(")\nresponse.raise_for_status()\nresult = response.json()")
 	return b.String()
 }
 

@@ -161,7 +161,9 @@ type (
 		Required    []string         `json:"required"`
 		Items       *schema          `json:"items"`
 		Values      *schema          `json:"additionalProperties"`
-		AnyOf       []*schema        `json:"anyOf"`
+		AnyOf       []*schema        `json:"x-anyOf"`      // the objects that a result in a batch can be
+		Types       []*schema        `json:"anyOf"`        // the types that a saved header can have
+		Narrowed    ordered[*schema] `json:"x-properties"` // the codes that a problem can have in one response
 	}
 )
 
@@ -425,7 +427,7 @@ func (doc *document) addResponse(r *apiRequest, status string, resp *response) {
 
 // addProblemCodes adds the codes that the schema of an error response allows.
 func (r *apiRequest) addProblemCodes(s *schema) {
-	for _, f := range s.Properties {
+	for _, f := range s.Narrowed {
 		for _, code := range f.Value.Enum {
 			if !slices.Contains(r.Problems, code) { // a code may have two statuses
 				r.Problems = append(r.Problems, code)
@@ -500,7 +502,7 @@ func (doc *document) fieldsOf(s *schema) (fields []apiField) {
 	case s.Values != nil:
 		return doc.fieldsOf(s.Values)
 	case s.AnyOf != nil:
-		// anyOf describes one item in the response to a batch. Its first alternative is the response to a claim, and only
+		// x-anyOf describes one item in the response to a batch. Its first alternative is the response to a claim, and only
 		// the fields of that one are listed. The other alternatives are a problem and, in a batch of mixed operations, the
 		// responses to the other operations.
 		return doc.fieldsOf(s.AnyOf[0])

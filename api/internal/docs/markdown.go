@@ -172,10 +172,8 @@ func (m *Markdown) values(s *schema) string {
 	if len(s.Enum) == len(m.doc.Problems) { // the enum of all problem codes, which have a table of their own
 		return "string"
 	}
-	if s.Values != nil {
-		if _, several := s.Values.Type.([]any); !several {
-			return "object of " + m.values(s.Values)
-		}
+	if s.Values != nil && s.Values.Types == nil {
+		return "object of " + m.values(s.Values)
 	}
 	var links []string
 	for _, name := range objectsOf(s) {

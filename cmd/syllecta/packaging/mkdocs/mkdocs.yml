@@ -85,6 +85,7 @@ nav:
       - Redis locks: REDIS-LOCKS.md
       - Tracing and metrics: tasks/observe.md
       - Find and resolve records: tasks/records.md
+      - Use the HTTP API from any language: idempotency/http-api.md
       - Go client: CLIENT-GO.md
       - TypeScript client: CLIENT-TYPESCRIPT.md
       - Python client: CLIENT-PYTHON.md

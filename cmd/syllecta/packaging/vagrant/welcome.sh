@@ -21,7 +21,7 @@ The cluster is ready. From the host, you can reach it at $*
 Its certificates are signed by .vagrant/syllecta/tls/ca.pem, and its admin token is in .vagrant/syllecta/admin-token.
 
   API_KEY=$(cat $key)      # tenant "demo"
-  curl --cacert .vagrant/syllecta/tls/ca.pem -X POST $1/v1/record -H "Authorization: Bearer \$API_KEY" \\
+  curl -L --cacert .vagrant/syllecta/tls/ca.pem -X POST $1/v1/record -H "Authorization: Bearer \$API_KEY" \\
     -d '{"scope":"orders","key":"order-1"}'
 
 Kill the leader under load: cmd/syllecta/packaging/vagrant/smoke.sh
