@@ -80,11 +80,11 @@ func checkoutSections(t *testing.T, root string) map[string]string {
 	return sections
 }
 
-// startDev starts syllecta dev. It returns the node's address, and the environment of a reader who has pasted the export lines.
+// startDev starts syllecta dev. It returns a follower's address, and the environment of a reader who knows only that node.
 func startDev(t *testing.T) (address string, env []string) {
 	dir := t.TempDir()
 	must(t, os.Symlink(*binary, dir+"/syllecta"))
-	cmd := exec.Command(*binary, "dev", "--nodes", "1", "--port", "0", "--json", "--data-dir", dir+"/data")
+	cmd := exec.Command(*binary, "dev", "--port", "0", "--json", "--data-dir", dir+"/data")
 	p, err := testcluster.StartProcess(cmd, dir+"/log", nil)
 	must(t, err)
 	t.Cleanup(func() {
@@ -94,7 +94,7 @@ func startDev(t *testing.T) (address string, env []string) {
 	})
 	var ready struct {
 		APIKey, AdminTokenFile string
-		URLs                   struct{ API string }
+		Nodes                  []struct{ Role, URL string }
 	}
 	eventually(t, "syllecta dev", func() bool {
 		for line := range strings.Lines(printed(dir + "/log")) {
@@ -104,9 +104,16 @@ func startDev(t *testing.T) (address string, env []string) {
 		}
 		return false
 	}, func() string { return printed(dir + "/log") })
-	_, address, _ = strings.Cut(ready.URLs.API, "://")
+	for _, node := range ready.Nodes {
+		if node.Role == "follower" {
+			address = strings.TrimPrefix(node.URL, "http://")
+		}
+	}
+	if address == "" {
+		t.Fatalf("syllecta dev has no follower: %v", ready.Nodes)
+	}
 	return address, append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "no_proxy=127.0.0.1,localhost,"+os.Getenv("no_proxy"),
-		"SYLLECTA_SERVER="+ready.URLs.API, "SYLLECTA_API_KEY="+ready.APIKey, "SYLLECTA_ADMIN_TOKEN_FILE="+ready.AdminTokenFile)
+		"SYLLECTA_SERVER=http://"+address, "SYLLECTA_API_KEY="+ready.APIKey, "SYLLECTA_ADMIN_TOKEN_FILE="+ready.AdminTokenFile)
 }
 
 func printed(log string) string { return string(orExit(os.ReadFile(log))) }

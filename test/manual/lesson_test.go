@@ -46,6 +46,7 @@ type lesson struct {
 	t        *testing.T
 	dev      string // what dev printed until it was ready
 	api      string // host and port of the first node
+	follower string // host and port of a node that did not lead at the start
 	devLog   string
 	shellLog string
 	keyboard io.Writer
@@ -75,8 +76,9 @@ func startLesson(t *testing.T, examples ...string) *lesson {
 		return strings.Contains(l.dev, "\nReady in ") || dev.HasExited()
 	}, func() string { return l.dev })
 	l.api = l.find(l.dev, `Open +http://([^/]+)`)
+	l.follower = l.find(l.dev, `follower +http://(\S+)`)
 	l.own = strings.NewReplacer(
-		"localhost:4000", l.api,
+		"localhost:4000", l.follower, // a request that works there also works at the leader
 		"localhost:8001", testcluster.FreeAddress(t),
 		"localhost:8002", testcluster.FreeAddress(t),
 		"127.0.0.1:8000", testcluster.FreeAddress(t),
