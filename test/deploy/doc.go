@@ -1,7 +1,7 @@
 // Package deploy tests what cmd/syllecta/packaging ships. It is a module of its own, so that the product does not depend on the
 // libraries of these tests.
 //
-//	go -C test/deploy test                                    # the manual's files for nginx and Prometheus
+//	go -C test/deploy test                                    # the manual's files for HAProxy, nginx and Prometheus
 //	sudo go -C test/deploy test -tags release -timeout 30m    # before a release; the first run takes some minutes
 //
 // The subdirectory `packages` tests every way to install Syllecta. The tests in test/containers run the image, Compose and

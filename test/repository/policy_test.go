@@ -104,6 +104,7 @@ var allowedImports = map[string][]string{
 	"test/webhooks":                {},
 	"test/internal/filesearch":     {"internal/goversion"},
 	"test/internal/harness":        {"api/openapicheck", "api/webhook", "test/internal/faults", "test/testcluster"},
+	"test/internal/balancer":       {"test/testcluster"},
 	"test/internal/faults":         {"test/testcluster"},
 	"test/internal/history":        {},
 	"test/internal/senders":        {},

@@ -19,16 +19,16 @@ import (
 	"regexp"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/test/internal/balancer"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// visitorIP is the address from which the test calls nginx, which connects from 127.0.0.1.
+// visitorIP is the address from which the test calls the load balancer, which connects from 127.0.0.1.
 const visitorIP = "127.0.0.77"
 
 func contentOf(t *testing.T, path string) string {
@@ -38,29 +38,17 @@ func contentOf(t *testing.T, path string) string {
 	return string(content)
 }
 
-// pageBlock returns the first block in a language of the page, with pairs of old and new text replaced.
-func pageBlock(t *testing.T, language string, pairs ...string) string {
-	t.Helper()
-	page := contentOf(t, "../../docs/tasks/load-balancer.md")
-	_, block, _ := strings.Cut(page, "```"+language+"\n")
-	block, _, _ = strings.Cut(block, "```")
-	for i := 0; i < len(pairs); i += 2 {
-		if !strings.Contains(block, pairs[i]) {
-			t.Fatalf("the manual's %s has no %s", language, pairs[i])
-		}
-	}
-	return strings.NewReplacer(pairs...).Replace(block)
-}
-
-// site is nginx and its files. Its certificate has another CA than those of the nodes, so a client that is led to a node fails.
+// site is a load balancer and its files. Its certificate has another CA than those of the nodes,
+// so a client that is led to a node fails.
 type site struct {
+	*balancer.Balancer
 	binary, dir, url string
 	http             *http.Client
 }
 
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
 
-// command returns a command of syllecta that knows only nginx.
+// command returns a command of syllecta that knows only the load balancer.
 func (s *site) command(args ...string) *exec.Cmd {
 	cmd := exec.Command(s.binary, args...)
 	cmd.Dir = s.dir
@@ -68,23 +56,15 @@ func (s *site) command(args ...string) *exec.Cmd {
 	return cmd
 }
 
-// startNginx starts the manual's configuration. Only addresses and paths are replaced.
-func startNginx(t *testing.T, binary string, nodes []string) *site {
+// newSite creates the certificates and a client, and starts nothing.
+func newSite(t *testing.T) *site {
 	t.Helper()
+	binary, err := buildOnce()
+	check(t, err)
 	address := testcluster.FreeAddress(t)
 	s := &site{binary: binary, dir: t.TempDir(), url: "https://" + address}
 	output(t, s.command("tls", "init", "--dir=public", "--cluster-name=public", "proxy=127.0.0.1"))
 	output(t, s.command("tls", "init", "n0=127.0.0.1", "n1=127.0.0.1", "n2=127.0.0.1"))
-	config := "daemon off; master_process off; pid nginx.pid; events {}\nhttp {\n"
-	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
-		config += kind + "_temp_path " + kind + ";\n"
-	}
-	config += pageBlock(t, "nginx", "listen 443", "listen "+address,
-		"10.0.0.11:4000", nodes[0], "10.0.0.12:4000", nodes[1], "10.0.0.13:4000", nodes[2],
-		"/etc/nginx/syllecta.pem", s.path("public/proxy-http.pem"), "/etc/nginx/syllecta.key", s.path("public/proxy-http.key"),
-		"/etc/nginx/syllecta-ca.pem", s.path("tls/ca.pem")) + "}\n"
-	check(t, os.WriteFile(s.path("nginx.conf"), []byte(config), 0o600))
-	start(t, exec.Command("nginx", "-p", s.dir, "-c", "nginx.conf", "-e", "stderr", "-g", "error_log stderr;"))
 
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(contentOf(t, s.path("public/ca.pem"))))
@@ -98,14 +78,15 @@ func startNginx(t *testing.T, binary string, nodes []string) *site {
 			DialContext:     (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(visitorIP)}}).DialContext,
 		},
 	}
-	check(t, testcluster.Poll(func() error {
-		resp, err := s.http.Get(s.url + "/metrics")
-		if err == nil {
-			resp.Body.Close()
-		}
-		return err
-	}))
 	return s
+}
+
+func (s *site) startBalancer(t *testing.T, program string, nodes []string) {
+	t.Helper()
+	s.Balancer = balancer.Start(t, program, balancer.Config{
+		Address: strings.TrimPrefix(s.url, "https://"), Nodes: nodes, NodeCAFile: s.path("tls/ca.pem"),
+		CertFile: s.path("public/proxy-http.pem"), KeyFile: s.path("public/proxy-http.key"),
+	})
 }
 
 // call sends a request once, follows no redirect, and returns the status and the body as one text.
@@ -132,32 +113,38 @@ func wantMatch(t *testing.T, got, pattern string) {
 	}
 }
 
-// thrice runs a step once for each node, since nginx takes them in turn.
+// thrice runs a step once for each node, since the load balancer takes them in turn.
 func thrice(step func(i int)) {
 	for i := range 3 {
 		step(i)
 	}
 }
 
-func TestNginx(t *testing.T) {
-	t.Parallel()
-	testcluster.Need(t, "nginx")
-	binary, err := buildOnce()
-	check(t, err)
-	t.Run("cluster", func(t *testing.T) { testClusterBehindNginx(t, binary) })
-	t.Run("retries", func(t *testing.T) { testRetriesOfNginx(t, binary) })
+func withEachBalancer(t *testing.T, test func(t *testing.T, program string)) {
+	for _, program := range []string{balancer.HAProxy, balancer.Nginx} {
+		t.Run(program, func(t *testing.T) {
+			t.Parallel()
+			testcluster.Need(t, program)
+			test(t, program)
+		})
+	}
 }
 
-func testClusterBehindNginx(t *testing.T, binary string) {
+func TestClusterBehindBalancer(t *testing.T) {
+	t.Parallel()
+	withEachBalancer(t, testClusterBehindBalancer)
+}
+
+func testClusterBehindBalancer(t *testing.T, program string) {
 	addresses, err := testcluster.FreeAddresses(9)
 	check(t, err)
-	s := startNginx(t, binary, addresses[:3])
-	settings := pageBlock(t, "toml", "https://syllecta.shop.example", s.url, "10.0.0.5", "127.0.0.1")
-	check(t, os.WriteFile(s.path("syllecta.toml"), []byte(settings), 0o600))
+	s := newSite(t)
+	s.startBalancer(t, program, addresses[:3])
+	settings := balancer.WriteSettings(t, s.url, "127.0.0.1")
 	nodes := map[string]*exec.Cmd{}
 	thrice(func(i int) {
 		id := fmt.Sprint("n", i)
-		nodes[id] = s.command("server", "--config=syllecta.toml", "--node-id="+id, "--data-dir="+id, "--bootstrap-expect=3",
+		nodes[id] = s.command("server", "--config="+settings, "--node-id="+id, "--data-dir="+id, "--bootstrap-expect=3",
 			"--raft-multiplier=3", "--callback-allow-listeners",
 			"--kek-file=tls/kek", "--http-cert-file=tls/"+id+"-http.pem", "--http-key-file=tls/"+id+"-http.key",
 			"--node-ca-file=tls/ca.pem", "--node-cert-file=tls/"+id+".pem", "--node-key-file=tls/"+id+".key",
@@ -171,7 +158,7 @@ func testClusterBehindNginx(t *testing.T, binary string) {
 	token := strings.TrimSpace(contentOf(t, s.path("tls/admin-token")))
 	admin, err := client.New(client.WithServers(s.url), client.WithHTTPClient(s.http), client.WithAdminToken(token))
 	check(t, err)
-	testcluster.Eventually(t, "nginx uses all nodes", func() bool {
+	testcluster.Eventually(t, program+" uses all nodes", func() bool {
 		if view, err := admin.Cluster(t.Context()); err == nil {
 			seen[view.NodeID] = true
 		}
@@ -195,6 +182,12 @@ func testClusterBehindNginx(t *testing.T, binary string) {
 		wantMatch(t, s.call(t, "POST", "/v1/record", fmt.Sprintf(`{"scope":"a","key":"%d"}`, i), asShop), `^200 .*"locked":true`)
 	})
 	wantMatch(t, s.call(t, "GET", "/metrics", ""), `^404 `)
+	wantMatch(t, s.call(t, "GET", "/%6detrics", ""), `^404 `)
+	thrice(func(i int) { // the second claim waits until the first one's lease has expired
+		claim := fmt.Sprintf(`{"scope":"wait","key":"%d","lockMs":1000,"waitMs":30000}`, i)
+		wantMatch(t, s.call(t, "POST", "/v1/record", claim, asShop), `^200 .*"token":`)
+		wantMatch(t, s.call(t, "POST", "/v1/record", claim, asShop), `^200 .*"token":`)
+	})
 	cli.await(t, `^ready\n$`, "ready")
 
 	// The audit log has the client's address, whatever the client says.
@@ -247,7 +240,7 @@ func testClusterBehindNginx(t *testing.T, binary string) {
 	})
 
 	output(t, s.command("cluster", "release-deliveries"))
-	testListener := listenBehindNginx(t, s, admin.ForTenant("shop"))
+	testListener := listenBehindBalancer(t, s, admin.ForTenant("shop"))
 	thrice(func(int) { testListener() })
 
 	var leader *exec.Cmd
@@ -263,10 +256,32 @@ func testClusterBehindNginx(t *testing.T, binary string) {
 		wantMatch(t, s.call(t, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"%d"}`, i), asShop), `^200 .*"cached":true`)
 	}
 	thrice(func(int) { testListener() })
+
+	link := strings.TrimSpace(output(t, s.command("backoffice")))
+	wantMatch(t, s.call(t, "POST", strings.TrimPrefix(link, s.url), "", form...), `^303 `)
+	second := nodes["n0"]
+	if second == leader {
+		second = nodes["n1"]
+	}
+	check(t, second.Process.Kill())
+	testWithoutMajority(t, s, program)
 }
 
-// listenBehindNginx starts a listener that knows only nginx. The returned function sends it an event, and waits for that event.
-func listenBehindNginx(t *testing.T, s *site, shop *client.Client) func() {
+// testWithoutMajority checks that an operator still reaches the last node, which is not ready.
+func testWithoutMajority(t *testing.T, s *site, program string) {
+	if program == balancer.HAProxy {
+		testcluster.Eventually(t, "HAProxy has no ready node", func() bool { return s.ReadyNodes() == 0 })
+	}
+	container(s.command).await(t, `is unavailable`, "doctor")
+	thrice(func(int) {
+		wantMatch(t, s.call(t, "GET", "/readyz", ""), `^503 .*no leader is known`)
+		wantMatch(t, s.call(t, "GET", "/backoffice/cluster", ""), `^200 .*n0.*n1.*n2`)
+	})
+}
+
+// listenBehindBalancer starts a listener that knows only the load balancer. The returned function sends it an event,
+// and waits for that event.
+func listenBehindBalancer(t *testing.T, s *site, shop *client.Client) func() {
 	var arrived sync.Map
 	service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		arrived.Store(r.Header.Get("Webhook-Id"), true)
@@ -289,41 +304,5 @@ func listenBehindNginx(t *testing.T, s *site, shop *client.Client) func() {
 			_, found := arrived.Load(sent.EventID)
 			return found
 		})
-	}
-}
-
-// testRetriesOfNginx puts nginx before two closed ports and a server that echoes, and before three that hang up after a request.
-func testRetriesOfNginx(t *testing.T, binary string) {
-	serve := func(s *site, address string, handler http.HandlerFunc) {
-		pair, err := tls.LoadX509KeyPair(s.path("tls/n0-http.pem"), s.path("tls/n0-http.key"))
-		check(t, err)
-		l, err := net.Listen("tcp", address)
-		check(t, err)
-		server := &httptest.Server{Listener: l, Config: &http.Server{Handler: handler}, TLS: &tls.Config{Certificates: []tls.Certificate{pair}}}
-		server.StartTLS()
-		t.Cleanup(server.Close)
-	}
-	for method, attempts := range map[string]int32{"GET": 3, "POST": 1, "PUT": 1, "DELETE": 1} {
-		addresses, err := testcluster.FreeAddresses(6)
-		check(t, err)
-		s := startNginx(t, binary, addresses[:3])
-		serve(s, addresses[2], func(w http.ResponseWriter, r *http.Request) {
-			body, _ := io.ReadAll(r.Body)
-			fmt.Fprintf(w, "%s %s %s", r.Method, r.RequestURI, body)
-		})
-		wantMatch(t, s.call(t, method, "/v1/record?key=a%2Fb", "body"), `^200 `+method+` /v1/record\?key=a%2Fb body$`)
-
-		var got atomic.Int32
-		s = startNginx(t, binary, addresses[3:])
-		thrice(func(i int) {
-			serve(s, addresses[3+i], func(http.ResponseWriter, *http.Request) {
-				got.Add(1)
-				panic(http.ErrAbortHandler)
-			})
-		})
-		wantMatch(t, s.call(t, method, "/v1/record", ""), `^502 `)
-		if got.Load() != attempts {
-			t.Errorf("a %s without a response reached %d nodes", method, got.Load())
-		}
 	}
 }

@@ -1,0 +1,175 @@
+// Package balancer runs the manual's configurations of HAProxy and nginx. It replaces only their addresses and paths.
+//
+// A package that uses it must be directly below the directory test.
+package balancer
+
+import (
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+const page = "../../docs/tasks/load-balancer.md"
+
+// Each of these names a program, and the language of its block on the page.
+const (
+	HAProxy = "haproxy"
+	Nginx   = "nginx"
+)
+
+// Config has what a reader of the page fills in.
+type Config struct {
+	Address           string   // where the load balancer listens
+	Nodes             []string // the HTTP addresses of three nodes
+	NodeCAFile        string
+	CertFile, KeyFile string
+
+	Within func(func() error) error // if set, it calls a function in the virtual network of these addresses
+}
+
+// Balancer is a running load balancer.
+type Balancer struct {
+	t   *testing.T
+	dir string
+}
+
+// Start runs HAProxy or Nginx until the test ends, and waits until it accepts connections.
+func Start(t *testing.T, program string, c Config) *Balancer {
+	t.Helper()
+	testcluster.Need(t, program)
+	b := &Balancer{t: t, dir: t.TempDir()}
+	if c.Within == nil {
+		c.Within = func(f func() error) error { return f() }
+	}
+	command := b.haproxyCommand
+	if program == Nginx {
+		command = b.nginxCommand
+	}
+	process, err := testcluster.StartProcess(command(c), b.path("log"), c.Within)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		process.Signal(syscall.SIGTERM)
+		if !process.AwaitExit() {
+			process.Kill()
+		}
+		if t.Failed() {
+			t.Logf("the log of %s:\n%s", program, b.Log())
+		}
+	})
+	testcluster.Eventually(t, program+" listens", func() bool {
+		if process.HasExited() {
+			t.Fatalf("%s exited with code %d", program, process.ExitCode())
+		}
+		return c.Within(c.connect) == nil
+	})
+	return b
+}
+
+func (c Config) connect() error {
+	conn, err := net.Dial("tcp", c.Address)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+// Log returns everything that the load balancer has printed.
+func (b *Balancer) Log() string { return read(b.t, b.path("log")) }
+
+// ReadyNodes returns how many nodes HAProxy considers ready. It starts with all three, and logs each change.
+func (b *Balancer) ReadyNodes() int {
+	changes := readyChange.FindAllStringSubmatch(b.Log(), -1)
+	ready := 3
+	for _, change := range changes {
+		if change[1] == "UP" {
+			ready++
+		} else {
+			ready--
+		}
+	}
+	return ready
+}
+
+var readyChange = regexp.MustCompile(`Server ready/\w+ is (UP|DOWN)`)
+
+// Outages returns how often HAProxy has been left without a ready node.
+func (b *Balancer) Outages() int { return strings.Count(b.Log(), "'ready' has no server available") }
+
+func (b *Balancer) haproxyCommand(c Config) *exec.Cmd {
+	pairs := append(c.nodePairs(),
+		"bind :443", "bind "+c.Address,
+		"/etc/haproxy/syllecta.pem", write(b.t, b.dir, "syllecta.pem", read(b.t, c.CertFile)+read(b.t, c.KeyFile)),
+		"/etc/haproxy/syllecta-ca.pem", c.NodeCAFile)
+	if os.Geteuid() != 0 { // only root can drop privileges
+		pairs = append(pairs, "chroot /var/lib/haproxy", "", "user haproxy", "", "group haproxy", "")
+	}
+	// Debian's service uses a master process, too. With -dW, a warning about the configuration is an error.
+	return exec.Command(HAProxy, "-W", "-dW", "-f", write(b.t, b.dir, "haproxy.cfg", block(b.t, HAProxy, pairs...)))
+}
+
+func (b *Balancer) nginxCommand(c Config) *exec.Cmd {
+	pairs := append(c.nodePairs(),
+		"listen 443", "listen "+c.Address,
+		"/etc/nginx/syllecta.pem", c.CertFile,
+		"/etc/nginx/syllecta.key", c.KeyFile,
+		"/etc/nginx/syllecta-ca.pem", c.NodeCAFile)
+	config := "daemon off; master_process off; pid nginx.pid; error_log stderr; events {}\nhttp {\n"
+	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
+		config += kind + "_temp_path " + kind + ";\n"
+	}
+	config += block(b.t, Nginx, pairs...) + "}\n"
+	return exec.Command(Nginx, "-p", b.dir, "-c", write(b.t, b.dir, "nginx.conf", config), "-e", "stderr")
+}
+
+func (c Config) nodePairs() []string {
+	return []string{"10.0.0.11:4000", c.Nodes[0], "10.0.0.12:4000", c.Nodes[1], "10.0.0.13:4000", c.Nodes[2]}
+}
+
+// WriteSettings writes the page's settings for the nodes to a file, and returns its path. The load balancer has that URL,
+// and connects from that IP address.
+func WriteSettings(t *testing.T, url, ip string) string {
+	t.Helper()
+	return write(t, t.TempDir(), "syllecta.toml", block(t, "toml", "https://syllecta.shop.example", url, "10.0.0.5", ip))
+}
+
+// block returns the page's first block in a language, with pairs of old and new text replaced.
+func block(t *testing.T, language string, pairs ...string) string {
+	t.Helper()
+	_, text, _ := strings.Cut(read(t, page), "```"+language+"\n")
+	text, _, _ = strings.Cut(text, "```")
+	for i := 0; i < len(pairs); i += 2 {
+		if !strings.Contains(text, pairs[i]) {
+			t.Fatalf("the manual's %s has no %s", language, pairs[i])
+		}
+	}
+	return strings.NewReplacer(pairs...).Replace(text)
+}
+
+func (b *Balancer) path(name string) string { return filepath.Join(b.dir, name) }
+
+func write(t *testing.T, dir, name, content string) (path string) {
+	t.Helper()
+	path = filepath.Join(dir, name)
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	content, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(content)
+}
