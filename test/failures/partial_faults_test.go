@@ -16,7 +16,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// partialFault breaks a node without killing it.
+// partialFault is a way to break a node.
 type partialFault struct {
 	name string
 	// equip prepares a node before its first start, and returns the function that breaks the node.
@@ -32,6 +32,8 @@ type partialFault struct {
 	fatal   bool // a node with this fault may exit
 	// servesOnAll says that the cluster must serve even if all nodes have this fault.
 	servesOnAll bool
+	// intermittent says that the node may fail only at times, so a load balancer may keep using it.
+	intermittent bool
 }
 
 // breaker starts a fault, and returns the function that ends it.
@@ -40,12 +42,12 @@ type breaker func() (heal func())
 var (
 	slowishFlushes = partialFault{name: "flushes of 300ms", equip: slowFlushes(300 * time.Millisecond), deposes: true, servesOnAll: true}
 	stalledLog     = partialFault{name: "stalled device with the log file", equip: onVolumeWithLog, deposes: true, fatal: true}
-	starvedCPU     = partialFault{name: "starved CPU", equip: starved}
+	starvedCPU     = partialFault{name: "starved CPU", equip: starved, intermittent: true}
 
 	partialFaults = []partialFault{
 		{name: "stalled device", equip: onVolume, deposes: true, fatal: true},
 		stalledLog,
-		{name: "flushes of 1s", equip: slowFlushes(time.Second), deposes: true, servesOnAll: true},
+		{name: "flushes of 1s", equip: slowFlushes(time.Second), deposes: true, intermittent: true, servesOnAll: true},
 		slowishFlushes,
 		{
 			name: "failing reads", equip: failingReads, deposes: true, fatal: true,
@@ -53,12 +55,40 @@ var (
 		},
 		{name: "blocked log pipe", equip: blockedLogPipe, provoke: transferAwayAndBack, servesOnAll: true},
 		starvedCPU,
-		{name: "half of the sent packets lost", equip: onLink(loseSent), network: true, deposes: true},
-		{name: "half of all packets lost", equip: onLink(loseBothWays), network: true, deposes: true},
+		{name: "half of the sent packets lost", equip: onLink(loseSent), network: true, deposes: true, intermittent: true},
+		{name: "half of all packets lost", equip: onLink(loseBothWays), network: true, deposes: true, intermittent: true},
 		{name: "cannot send", equip: onLink(cutSending), network: true, deposes: true},
 		{name: "cannot receive", equip: onLink(cutReceiving), network: true, deposes: true},
 	}
+
+	killed = partialFault{name: "killed", equip: kill, fatal: true}
+
+	// totalFaults look like a dead node to its peers, but each looks different to a load balancer.
+	totalFaults = []partialFault{
+		killed,
+		{name: "frozen", equip: freeze},
+		{name: "cut off", equip: onLink(isolate), network: true},
+		{name: "unplugged", equip: unplug, network: true},
+	}
 )
+
+func kill(_ *service, n *harness.Node) breaker {
+	return func() (heal func()) {
+		n.Kill()
+		return func() {} // healAndVerify restarts the node
+	}
+}
+
+func freeze(_ *service, n *harness.Node) breaker {
+	return func() (heal func()) {
+		n.Pause()
+		return n.Resume
+	}
+}
+
+func unplug(s *service, n *harness.Node) breaker {
+	return func() (heal func()) { return n.Host.Unplug(s.t) }
+}
 
 func onVolume(s *service, n *harness.Node) breaker {
 	if err := os.Mkdir(n.Dir, 0o700); err != nil {
@@ -142,7 +172,11 @@ func transferAwayAndBack(s *service, broken []*harness.Node) {
 	}
 	for _, to := range []*harness.Node{other, leader} {
 		ctx, cancel := context.WithTimeout(s.t.Context(), attemptTimeout)
-		output, err := harness.Command(ctx, other, "cluster", "transfer", to.Name)
+		args := []string{"cluster", "transfer", to.Name}
+		if s.caFile != "" {
+			args = append(args, "--ca-file="+s.caFile)
+		}
+		output, err := harness.Command(ctx, other, args...)
 		cancel()
 		if err != nil {
 			s.t.Logf("the transfer to %s: %v: %s", to.Name, err, strings.TrimSpace(output))
@@ -164,6 +198,8 @@ func onLink(harm func(*testing.T, *faults.Network, *faults.Host)) func(*service,
 		}
 	}
 }
+
+func isolate(t *testing.T, w *faults.Network, h *faults.Host) { w.Isolate(t, h) }
 
 func loseSent(t *testing.T, w *faults.Network, h *faults.Host) { w.Lose(t, h, 50) }
 

@@ -131,6 +131,10 @@ type service struct {
 	shelf    *shelf // nil unless the fault needs old results
 	traffic  *traffic
 
+	// These are set only behind load balancers, where the nodes use TLS.
+	haproxy, nginx *entrance
+	caFile         string
+
 	breakers map[*harness.Node]breaker
 	broken   []*harness.Node
 	heals    []func()
@@ -142,23 +146,28 @@ type service struct {
 }
 
 func newService(t *testing.T, fault partialFault) *service {
-	s := &service{t: t, fault: fault, breakers: map[*harness.Node]breaker{}, signals: map[string]int{}}
+	s := planService(t, fault)
+	s.start()
+	return s
+}
+
+func (s *service) start() {
 	s.startCluster()
 	s.apiKey = s.c.NewTenant("acme", 0).Key
 	s.c.Admin(http.MethodPost, "/v1/admin/tenants/acme/sources", map[string]any{
 		"provider": "generic", "callbackUrl": s.receiver.URL, "secrets": []string{harness.WebhookSecret},
 	}, new(json.RawMessage))
-	testcluster.Eventually(t, "a record is saved", func() bool { return s.write(s.c.Leader(), knownKey).Outcome == harness.OK })
-	if fault.prepare != nil {
-		fault.prepare(s)
+	testcluster.Eventually(s.t, "a record is saved", func() bool { return s.write(s.c.Leader(), knownKey).Outcome == harness.OK })
+	if s.fault.prepare != nil {
+		s.fault.prepare(s)
 	}
 	s.traffic = startTraffic(s)
 	time.Sleep(baselineTime)
 	s.awaitService(s.c.Nodes, time.Now().Add(testcluster.Patience))
-	return s
 }
 
-func (s *service) startCluster() {
+func planService(t *testing.T, fault partialFault) *service {
+	s := &service{t: t, fault: fault, breakers: map[*harness.Node]breaker{}, signals: map[string]int{}}
 	if s.fault.network {
 		s.net = faults.NewNetwork(s.t)
 		s.receiver = harness.NewReceiverOn(s.t, s.net)
@@ -167,6 +176,10 @@ func (s *service) startCluster() {
 		s.receiver = harness.NewReceiver(s.t)
 		s.c = harness.PlanCluster(s.t, 3)
 	}
+	return s
+}
+
+func (s *service) startCluster() {
 	destination := s.receiver.Listener.Addr().(*net.TCPAddr).IP.String()
 	args := []string{"--kek-file=" + harness.WriteKEK(s.t), "--callback-allow-cidr=" + destination + "/32"}
 	for _, n := range s.c.Nodes {

@@ -233,7 +233,11 @@ func (s *service) client(n *harness.Node) *harness.Client {
 }
 
 func (s *service) write(n *harness.Node, key string) harness.Answer {
-	return s.client(n).Put(harness.PutRequest{Scope: trafficScope, Key: key, Body: harness.Encode(key)})
+	return putRecord(s.client(n), key)
+}
+
+func putRecord(c *harness.Client, key string) harness.Answer {
+	return c.Put(harness.PutRequest{Scope: trafficScope, Key: key, Body: harness.Encode(key)})
 }
 
 // read reads a record whose write was acknowledged, and fails the test if a node responds with anything else.
@@ -250,6 +254,10 @@ func (s *service) sendWebhook(n *harness.Node, id string) harness.Answer {
 	c := harness.NewClient(n.URL(), "")
 	c.Timeout = attemptTimeout
 	c.Bulk = true
+	return postWebhook(c, id)
+}
+
+func postWebhook(c *harness.Client, id string) harness.Answer {
 	body := fmt.Appendf(nil, `{"id":%q,"type":"order.paid"}`, id)
 	return c.Call(http.MethodPost, "/v1/t/acme/webhooks/generic", body,
 		"X-Syllecta-Signature", webhook.SignGeneric(harness.WebhookSecret, body, time.Now()))

@@ -167,6 +167,19 @@ func (w *Network) Listen() (l net.Listener, err error) {
 	return l, err
 }
 
+// OwnIP returns the address of this process at the switch.
+func (w *Network) OwnIP() netip.Addr { return w.own }
+
+// Do calls f at the switch. The sockets and processes that f creates reach every host, as this process does.
+func (w *Network) Do(f func() error) error { return w.hub.do(f) }
+
+// Unplug drops all packets to and from the host, including those of this process, until plugIn is called.
+func (h *Host) Unplug(t *testing.T) (plugIn func()) {
+	t.Helper()
+	h.network.must(t, h.ns, "ip", "link", "set", hostLink, "down")
+	return func() { h.network.must(t, h.ns, "ip", "link", "set", hostLink, "up") }
+}
+
 // Do calls f on the host. The sockets and processes that f creates stay on the host.
 func (h *Host) Do(f func() error) error { return h.ns.do(f) }
 

@@ -62,11 +62,17 @@ var trusted sync.Map
 // Trust makes this process trust only these CAs when it connects to the node.
 func (n *Node) Trust(t *testing.T, cas []byte) {
 	t.Helper()
+	Trust(t, n.Ports.HTTP, cas)
+}
+
+// Trust makes this process trust only these CAs when it connects to the address.
+func Trust(t *testing.T, address string, cas []byte) {
+	t.Helper()
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(cas) {
 		t.Fatal("there is no certificate of a CA")
 	}
-	trusted.Store(n.Ports.HTTP, pool)
+	trusted.Store(address, pool)
 }
 
 // dialTLS connects to a node's HTTPS port.
