@@ -325,6 +325,12 @@ func (s *State) TakeGrownQueues(all bool) (ids []fsm.SourceID) {
 	return ids
 }
 
+// TakeStuckChanges is [fsm.Machine.TakeStuckChanges]. Only one goroutine may call it.
+func (s *State) TakeStuckChanges() (ids []fsm.SourceID) {
+	s.read(func(m *fsm.Machine) { ids = m.TakeStuckChanges() })
+	return ids
+}
+
 // ReadDue calls the function read with the queue of a source. The node keeps applying log entries meanwhile. If the store
 // fails, a panic aborts that function, and ReadDue returns an error.
 func (s *State) ReadDue(id fsm.SourceID, read func(fsm.DueLog)) (err error) {

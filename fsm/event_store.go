@@ -37,6 +37,8 @@ type eventStore struct {
 	// grown has the sources for which an event was queued since the last call of TakeGrownQueues. A source is removed again
 	// when its queue becomes empty.
 	grown tree.Handle[SourceID]
+	// stuckChanges has the sources whose stuck events have changed since the last call of TakeStuckChanges.
+	stuckChanges tree.Handle[SourceID]
 }
 
 // eventTotals counts a tenant's events.
@@ -73,6 +75,8 @@ func newEventStore(rows *store.Rows) *eventStore {
 		lastTaken:   make(map[SourceID]int64),
 		lastDropped: make(map[SourceID]int64),
 		grown:       tree.New(treeDegree, cmp.Less[SourceID]),
+
+		stuckChanges: tree.New(treeDegree, cmp.Less[SourceID]),
 	}
 }
 
@@ -197,6 +201,9 @@ func (s *eventStore) addToTotals(e *Event, sign int) {
 	if e.Temporary() {
 		s.addTemporaryToTotals(e, int64(sign))
 		return
+	}
+	if e.Stuck() {
+		tree.Of(s.stuckChanges).ReplaceOrInsert(e.Source)
 	}
 	s.countArrival(e, int64(sign))
 	s.byStatus[e.Status] += sign

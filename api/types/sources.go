@@ -130,6 +130,25 @@ type SourceDelivery struct {
 	FailingSince Time `json:"failingSince,omitzero"`
 	// LastFailure is the most recent attempt in the current series of failed attempts.
 	LastFailure *Attempt `json:"lastFailure,omitzero"`
+	// Stuck describes the queued events that have failed at least three times. It is omitted if there are none, for a temporary
+	// destination, and while deliveries are disabled or held.
+	Stuck *StuckEvents `json:"stuck,omitzero"`
+}
+
+// StuckEvents describes a destination's queued events that have failed at least three times. It can be a few seconds old.
+type StuckEvents struct {
+	// Count is the number of these events.
+	Count int64 `json:"count"`
+	// Since is when the oldest of them was received.
+	Since Time `json:"since"`
+	// EventID is the id of the event that failed most recently.
+	EventID string `json:"eventId"`
+	// Type is the provider's name for the type of that event.
+	Type string `json:"type,omitzero"`
+	// OtherTypes says that some of the events have another type.
+	OtherTypes bool `json:"otherTypes,omitzero"`
+	// LastFailure is the most recent attempt of that event.
+	LastFailure Attempt `json:"lastFailure"`
 }
 
 // SourceRoom is the remaining capacity for undelivered events. The capacity is exhausted when either Events or Bytes reaches 0.

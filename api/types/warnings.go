@@ -49,6 +49,8 @@ type Warning struct {
 	Text string `json:"text"`
 	// Action says what to do next: either commands, one per line, or a reference to the manual.
 	Action string `json:"action"`
+	// Stuck describes the events of the warning `events_stuck`.
+	Stuck *StuckEvents `json:"stuck,omitzero"`
 }
 
 // KeyNotice is how long before an API key's expiry the warning about it begins.

@@ -48,7 +48,7 @@ func (a *API) MonitorView() (view warnings.View, date time.Time, ok bool) {
 	n := *attached
 	view = warnings.View{
 		Node: n, Admin: true, Leads: n.IsLeader(),
-		Delivery: a.Gateway.DeliveryOf, Inherited: a.inheritedFailure, Refusing: a.Gateway.RefusalsOfSources(),
+		Delivery: a.Gateway.DeliveryOf, Inherited: a.inheritedFailure, HasStuck: a.hasStuck, Refusing: a.Gateway.RefusalsOfSources(),
 	}
 	return view, n.Date(), true
 }
@@ -57,11 +57,14 @@ func (a *API) inheritedFailure(s *fsm.Source) fsm.Attempt {
 	return a.Gateway.Destination(s).InheritedFailure
 }
 
+func (a *API) hasStuck(s *fsm.Source) bool { return a.Gateway.Destination(s).Stuck.Count > 0 }
+
 func (req *request) warningsView() warnings.View {
 	v := warnings.View{
 		Node: req.Node(), Admin: req.Role() != pipeline.RoleTenant, Leads: req.CaughtUp(),
 		Month:     func(id fsm.TenantID) *types.MonthUsage { return tenantapi.MonthOf(req.Node(), id) },
 		Inherited: req.api.inheritedFailure,
+		HasStuck:  req.api.hasStuck,
 		Refusing:  req.api.Gateway.RefusalsOfSources(),
 	}
 	v.Delivery, v.Intake = req.api.Gateway.SourceStates(req.Request)

@@ -704,5 +704,15 @@ func (req *request) deliveryOf(s *fsm.Source) types.SourceDelivery {
 		last := attemptOf(&d.LastFailure)
 		out.LastFailure = &last
 	}
+	if stuck := d.Stuck; stuck.Count > 0 && dueMs != 0 {
+		out.Stuck = &types.StuckEvents{
+			Count:       min(stuck.Count, queued), // the queue's length is more recent
+			Since:       types.TimeOf(stuck.SinceMs),
+			EventID:     stuck.Event.String(),
+			Type:        stuck.Type,
+			OtherTypes:  stuck.OtherTypes,
+			LastFailure: attemptOf(&stuck.LastFailure),
+		}
+	}
 	return out
 }

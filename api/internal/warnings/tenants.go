@@ -42,6 +42,8 @@ var tenantChecks = []struct {
 	{"locks_lapsed", fsm.ScopeRecordsRead, false, forTenant, (*tenantView).locksLapsed},
 	{"plan_nearly_used", fsm.ScopeUsageRead, false, forTenant, (*tenantView).planNearlyUsed},
 	{"key_expires", 0, false, forTenant, (*tenantView).keyExpires},
+	// This one comes last, because `doctor` still succeeds with it. So it must not push another warning out of a full list.
+	{"events_stuck", fsm.ScopeWebhooksRead, true, forOperator, (*tenantView).eventsStuck},
 }
 
 // View describes the client that asks for the warnings of tenants, and gives the checks access to their data.
@@ -54,6 +56,8 @@ type View struct {
 	Delivery func(*fsm.Source) types.SourceDelivery
 	// Inherited returns an earlier leader's failed attempt; see delivery.DestinationState.InheritedFailure.
 	Inherited func(*fsm.Source) fsm.Attempt
+	// HasStuck reports whether Delivery may return stuck events. Unlike Delivery, it does not lock the state machine.
+	HasStuck func(*fsm.Source) bool
 	// Refusing returns the same as the field Refusing of Intake, at less cost.
 	Refusing func(*fsm.Source) *types.Refusal
 	Intake   func(*fsm.Source) types.SourceIntake

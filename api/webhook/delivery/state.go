@@ -30,9 +30,11 @@ type DestinationState struct {
 	// has failed since that delivery. LastFailure is the last failed attempt.
 	FailingSinceMs int64
 	LastFailure    fsm.Attempt
-	// InheritedFailure is the one field that outlasts a leader. It is a failed attempt of an earlier leader whose event
+	// InheritedFailure outlasts a leader. It is a failed attempt of an earlier leader whose event
 	// waited for a retry when this leader took office. It is zero once this leader has delivered an event.
 	InheritedFailure fsm.Attempt
+	// Stuck comes from the stored events, so it outlasts both a leader and a change of the destination.
+	Stuck StuckEvents
 }
 
 // maxInheritedEvents is how many of a destination's queued events a new leader searches for a failed attempt.
@@ -81,6 +83,7 @@ func (w *Worker) Destination(s *fsm.Source) DestinationState {
 	}
 	shown := d.show()
 	state.InFlight = shown.inFlight
+	state.Stuck = d.term.stuck.of(s.ID)
 	if shown.source == nil || startsAfresh(shown.source, s) {
 		return state
 	}

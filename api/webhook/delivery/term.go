@@ -23,6 +23,7 @@ type term struct {
 	pool, temporaryPool *pool
 	lockedLog           rate.Sometimes // limits the warnings about payloads that cannot be decrypted
 	running             sync.WaitGroup // counts the goroutines that the method run waits for
+	stuck               stuckWatch
 
 	// mu guards destinations. Only the goroutine of run changes the map, so that goroutine may read it without the lock.
 	mu           sync.Mutex
@@ -52,6 +53,9 @@ func (t *term) run() {
 	var seen *fsm.Directory
 	for t.ctx.Err() == nil {
 		grown := t.outbox.TakeGrownQueues(seen == nil)
+		if outbox, ok := t.outbox.(stuckOutbox); ok && seen == nil {
+			t.running.Go(func() { t.stuck.run(t.ctx, outbox, grown) })
+		}
 		directory := t.outbox.Directory()
 		t.notify(grown, seen, directory)
 		seen = directory

@@ -336,7 +336,7 @@ groups:
           summary: "{{ $labels.job }} delivers no events until you run syllecta cluster release-deliveries."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/restore.md#release-the-deliveries
 
-      # Only the leader exports this warning and the next. The range bridges the gap between two leaders.
+      # Only the leader exports this warning and the next two. The range bridges the gap between two leaders.
       - alert: SyllectaSourceFailing
         expr: max by (job) (max_over_time(syllecta_warnings{code="source_failing"}[2m])) > 0
         for: 10m
@@ -351,6 +351,18 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.job }} delivers events more than a minute late."
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
+
+      # At a quiet destination, source_failing replaces this warning from each failed retry until the next delivery. The long
+      # range bridges that, and the short one ends the alert soon after the events are delivered.
+      - alert: SyllectaEventsStuck
+        expr: |-
+          max by (job) (max_over_time(syllecta_warnings{code="events_stuck"}[15m])) > 0
+          and max by (job) (max_over_time(syllecta_warnings{code=~"events_stuck|source_failing"}[2m])) > 0
+        for: 20m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Some events of {{ $labels.job }} keep failing at their destination. Run syllecta doctor to see which."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
 
       - alert: SyllectaEventsFailed

@@ -451,6 +451,32 @@ tests:
               summary: bad delivers events more than a minute late.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
 
+  - name: EventsStuck
+    interval: 1m
+    input_series:
+      # The leader changes after ten minutes.
+      - {series: 'syllecta_warnings{job="bad", instance="host1", code="events_stuck", severity="warning"}', values: 1x9 stale}
+      - {series: 'syllecta_warnings{job="bad", instance="host2", code="events_stuck", severity="warning"}', values: _x10 1x19 0x10}
+      - {series: 'syllecta_warnings{job="quiet", instance="host1", code="events_stuck", severity="warning"}', values: 1x5 0x5 1x5 0x5 1x5 0x10}
+      - {series: 'syllecta_warnings{job="quiet", instance="host1", code="source_failing", severity="error"}', values: 0x5 1x5 0x5 1x5 0x16}
+      # A destination that goes down completely has its own alert.
+      - {series: 'syllecta_warnings{job="down", instance="host1", code="events_stuck", severity="warning"}', values: 1 0x40}
+      - {series: 'syllecta_warnings{job="down", instance="host1", code="source_failing", severity="error"}', values: 0 1x40}
+    alert_rule_test:
+      - {alertname: SyllectaEventsStuck, eval_time: 19m, exp_alerts: []}
+      - alertname: SyllectaEventsStuck
+        eval_time: 21m
+        exp_alerts:
+          - exp_labels: {severity: ticket, job: bad}
+            exp_annotations:
+              summary: Some events of bad keep failing at their destination. Run syllecta doctor to see which.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
+          - exp_labels: {severity: ticket, job: quiet}
+            exp_annotations:
+              summary: Some events of quiet keep failing at their destination. Run syllecta doctor to see which.
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
+      - {alertname: SyllectaEventsStuck, eval_time: 33m, exp_alerts: []}
+
   - name: EventsFailed
     interval: 1m
     input_series:

@@ -33,7 +33,8 @@ reads the cluster's warnings, and checks whether each node is ready. If you conn
 balancer, this machine does not need direct access to the nodes.
 
 In the output, ✕ marks something that is failing now, and ! marks something that may fail soon. A
-note appears if scheduled backups are not configured. Notes do not affect the exit code.
+note appears if scheduled backups are not configured. Notes do not affect the exit code, and neither
+does the warning about single events that keep failing.
 
 The command exits with 0 if everything is healthy, 1 if something needs attention, 4 if the admin
 token is rejected, and 6 if no node responds.`,
@@ -56,13 +57,16 @@ token is rejected, and 6 if no node responds.`,
 		if err := t.Print(d, func() error { return t.PrintText(diagnosisText(t, d)) }); err != nil {
 			return err
 		}
-		if len(d.Warnings) == 0 {
+		if !slices.ContainsFunc(d.Warnings, affectsExitCode) {
 			return nil
 		}
 		return cli.FailSilently(d.exit, errors.New(d.Summary))
 	})
 	return cmd
 }
+
+// affectsExitCode is false for stuck events, because one event that a handler rejects must not fail a script that checks the cluster.
+func affectsExitCode(w types.Warning) bool { return w.Code != "events_stuck" }
 
 // diagnosis has the cluster's own warnings, and warnings about the connections from this machine to the nodes.
 type diagnosis struct {
@@ -404,7 +408,8 @@ func sentence(w types.Warning) string {
 	if w.Tenant != "" {
 		w.Text = w.Tenant + ": " + w.Text
 	}
-	if w.SourceID != "" && w.Code != "source_refusing" && w.Code != "source_unmatched" && w.Code != "source_dropping" {
+	countsOtherThings := slices.Contains([]string{"source_refusing", "source_unmatched", "source_dropping", "events_stuck"}, w.Code)
+	if w.SourceID != "" && !countsOtherThings {
 		w.Text += ". " + cli.Count(w.Count, "event") + words.Form(w.Count, " is waiting", " are waiting")
 	}
 	if !strings.HasSuffix(w.Text, "?") {

@@ -66,6 +66,7 @@ func reportDestination(f *cli.TenantFlags, d *types.Destination, err error) erro
 			{"destination", d.Name}, {"state", stateWithReason(x)}, {"url", urlText(x)}, {"event types", patternsText(x)},
 		}
 		lines := slices.Concat(basics, filterLines(x), attemptLines(x), timeLines(x), deliveryLines(f, &x.Delivery), roomLines(x.Room))
+		lines = append(lines, stuckSummary(f, "stuck", d.Delivery.Stuck)...)
 		for _, line := range lines {
 			w.AppendRow(cli.Row(line[0], line[1]))
 		}
@@ -94,10 +95,12 @@ func describeDeliveries(x *types.Source) (summary string, colour text.Color) {
 	summary = "none"
 	colour = text.Reset
 	var failing []string
+	onlyStuck := true
 	for i := range x.Destinations {
 		state, stateColour := describeDeliveries(x.Destinations[i].AsSource())
 		if stateColour != text.Reset {
 			failing = append(failing, x.Destinations[i].Name)
+			onlyStuck = onlyStuck && state == partlyStuck
 		}
 		// Keep the worst state. Red outranks yellow, which outranks "ok", which outranks "none".
 		replacesHarmless := colour == text.Reset && state != "none"
@@ -107,7 +110,7 @@ func describeDeliveries(x *types.Source) (summary string, colour text.Color) {
 		}
 	}
 
-	if len(failing) > 1 {
+	if len(failing) > 1 && !onlyStuck {
 		summary = "failing"
 	}
 	if len(failing) > 0 {

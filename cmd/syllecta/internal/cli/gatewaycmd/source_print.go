@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/deliverydefaults"
+	"github.com/syllecta/syllecta/internal/stucktext"
 )
 
 // listedSource is a source in a list. Tenant, the tenant's slug, is set only if the list has the sources of all tenants.
@@ -144,7 +145,7 @@ func printSourceWith(f *cli.TenantFlags, x *types.Source, describeSecret func(*t
 		lines = slices.Concat(lines, shared, attemptLines(x), timeLines(x), intakeLines(f, x),
 			deliveryLines(f, &x.Delivery), roomLines(x.Room))
 	}
-	for _, line := range lines {
+	for _, line := range slices.Concat(lines, stuckLines(f, x)) {
 		w.AppendRow(cli.Row(line[0], line[1]))
 	}
 	for i := range x.Secrets {
@@ -209,6 +210,9 @@ func retryText(x *types.Source) string {
 	return types.Exactly(x.RetryDelaysSeconds...)
 }
 
+// partlyStuck is the state of a destination that accepts events, while some keep failing.
+const partlyStuck = "partly stuck"
+
 // describeDelivery returns the state of the deliveries in a few words for a table, with its colour.
 func describeDelivery(d *types.SourceDelivery) (words string, colour text.Color) {
 	switch {
@@ -216,6 +220,8 @@ func describeDelivery(d *types.SourceDelivery) (words string, colour text.Color)
 		return "breaker " + d.Breaker, text.FgRed
 	case !d.FailingSince.IsZero():
 		return "failing", text.FgYellow
+	case d.Stuck != nil:
+		return partlyStuck, text.FgYellow
 	}
 	return "ok", text.Reset
 }
@@ -260,6 +266,35 @@ func intakeLines(f *cli.TenantFlags, x *types.Source) (lines [][2]string) {
 			[2]string{"", f.WithTenant("events list --status payload_mismatch --provider " + x.Provider + " --source " + x.Name)})
 	}
 	return lines
+}
+
+// stuckLines returns table rows about the stuck events of each destination of a source, with the commands that show them.
+func stuckLines(f *cli.TenantFlags, x *types.Source) (lines [][2]string) {
+	destinations := x.Destinations
+	if len(destinations) == 0 {
+		destinations = []types.Destination{{Delivery: x.Delivery}}
+	}
+	for i := range destinations {
+		name, stuck := destinations[i].Name, destinations[i].Delivery.Stuck
+		if stuck == nil {
+			continue
+		}
+		label := "stuck"
+		if name != "" {
+			label += " at " + name
+		}
+		list := f.WithTenant("events list " + stucktext.Filter(x.Provider, x.Name, name, stuck))
+		lines = slices.Concat(lines, stuckSummary(f, label, stuck), [][2]string{{"", list}})
+	}
+	return lines
+}
+
+// stuckSummary returns table rows that describe stuck events and lead to one of them. stuck may be nil.
+func stuckSummary(f *cli.TenantFlags, label string, stuck *types.StuckEvents) [][2]string {
+	if stuck == nil {
+		return nil
+	}
+	return [][2]string{{label, stucktext.Describe(stuck)}, {"", f.WithTenant("events show " + stuck.EventID)}}
 }
 
 // roomLines returns table rows for the API's field room: how many more undelivered events and bytes fit, and how long that
