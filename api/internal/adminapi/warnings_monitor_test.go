@@ -120,3 +120,19 @@ func TestUnsteadyDestinationIsLate(t *testing.T) {
 		})
 	}
 }
+
+func TestStuckEventsAreExportedUnlessTheDestinationIsDown(t *testing.T) {
+	t.Parallel()
+	n := newTroubledNode(t)
+	stateOf := n.Server.Gateway.Destination
+	n.Server.Gateway.Destination = func(s *fsm.Source) delivery.DestinationState {
+		state := stateOf(s)
+		state.Stuck.Count = 1
+		return state
+	}
+	// Two destinations have queued events, and the first tenant's is down.
+	wantExported(t, n.Server, exportedLate, exportedFailed, "events_stuck  warning 1", exportedFailing)
+
+	changeSource(n, "stripe", "default", func(s *fsm.Source) { s.Disabled = true })
+	wantExported(t, n.Server, exportedLate, exportedFailed, "events_stuck  warning 1")
+}

@@ -67,7 +67,10 @@ func playAt(t *testing.T, level uint32, name string, badStatus int, change func(
 }
 
 // elect replaces the leader by one that knows only the log.
-func (s *scene) elect() {
+func (s *scene) elect() { s.electFor(s) }
+
+// electFor is like elect, for an outbox that wraps s.
+func (s *scene) electFor(outbox Outbox) {
 	s.stop()
 	w := workerOf(s.t, s.outbox, nil)
 	s.worker = w
@@ -76,7 +79,7 @@ func (s *scene) elect() {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		w.Run(ctx, s)
+		w.Run(ctx, outbox)
 	}()
 	s.stop = func() {
 		cancel()

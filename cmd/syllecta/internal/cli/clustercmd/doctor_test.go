@@ -16,6 +16,7 @@ import (
 func TestDoctor(t *testing.T) {
 	t.Parallel()
 	const closed, fine = "http://127.0.0.1:1", `{"passed":["disk_low"]}`
+	const stuck = `{"warnings":[{"code":"events_stuck","severity":"warning","sourceId":"src_1","text":"1 event keeps failing","action":"a"}]}`
 	ready := clitest.NewNode(t, func(_ http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.Header.Get("Authorization"), clitest.Token) {
 			t.Error("a server that the user did not name got the token")
@@ -55,6 +56,8 @@ func TestDoctor(t *testing.T) {
 		{node(closed, `{"warnings":[{"code":"node_down","severity":"error","target":"n2","text":"n2 is down","action":"a"}]}`),
 			cli.ExitFailure, "✕ n2 is down.\n    a\n3 other checks passed.\n"},
 		{node(closed, fine), cli.ExitFailure, "is a load balancer, followers must forward: set --public-url"},
+		{node(ready, stuck), cli.ExitOK, "! 1 event keeps failing.\n    a\n3 other checks passed.\n"},
+		{node(behind, stuck), cli.ExitFailure, "! 1 event keeps failing."},
 		{node(closed, ""), cli.ExitFailure, "! The tenants were not checked"},
 		{node(behind, fine), cli.ExitFailure, "✕ n2 is not ready: it lacks entries."},
 		{closed + "," + node(ready, fine), cli.ExitFailure, "prod works. 3 of 3 voters healthy"},
