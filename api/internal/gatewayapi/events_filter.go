@@ -78,12 +78,18 @@ func whyNoDestination(dir *fsm.Directory, q *fsm.EventQuery, name string) string
 // whyNoSource returns a note if the provider or the source of a query does not exist. Otherwise it returns "".
 func whyNoSource(dir *fsm.Directory, q *fsm.EventQuery) string {
 	if _, known := providerName(q.Provider); q.Provider != "" && !known {
+		if advice := adviseSourceFlags(dir.Sources(q.Tenant), q.Provider); advice != "" {
+			return fmt.Sprintf("unknown provider %q; %s", q.Provider, advice)
+		}
 		return fmt.Sprintf("unknown provider %q; use one of %s, %s",
 			q.Provider, strings.Join(providerNames(), ", "), fsm.OwnProvider)
 	}
 	selectsAllSources := q.Provider == "" && q.Source == ""
 	if selectsAllSources || len(selectedDestinations(dir, q)) > 0 {
 		return ""
+	}
+	if advice := adviseSourceFlags(dir.Sources(q.Tenant), q.Source); advice != "" {
+		return "the source filter takes only a source's own name; " + advice
 	}
 	note := "the tenant has no source"
 	if q.Source != "" {
@@ -93,4 +99,27 @@ func whyNoSource(dir *fsm.Directory, q *fsm.EventQuery) string {
 		note += " for the provider " + q.Provider
 	}
 	return note
+}
+
+// adviseSourceFlags names the filters for a source that was typed as the source commands take it: PROVIDER, PROVIDER/NAME or
+// an id. It returns "" if no source fits. The filters must not accept those forms themselves, because an erasure that has
+// always selected nothing would then erase events.
+func adviseSourceFlags(sources []*fsm.Source, typed string) string {
+	provider, name, hasName := strings.Cut(sourceName(typed), "/")
+	provider, _ = providerName(provider)
+	if !hasName {
+		name = fsm.DefaultSourceName
+	}
+	usesProvider := false
+	for _, s := range sources {
+		matchesName := s.Provider == provider && s.Name == name
+		if matchesName || strings.EqualFold(s.OriginID(), typed) {
+			return fmt.Sprintf("to select that source, use --provider %s --source %s", s.Provider, s.Name)
+		}
+		usesProvider = usesProvider || s.Provider == provider
+	}
+	if usesProvider && !hasName {
+		return "to select all sources of that provider, use --provider " + provider
+	}
+	return ""
 }
