@@ -159,20 +159,23 @@ func forwarded(provider http.Header) http.Header {
 // validValue rejects line breaks and other control characters.
 func validValue(value string) bool { return value != "" && httpguts.ValidHeaderFieldValue(value) }
 
-// idempotencyKey returns a key that is the same for all attempts and replays of an event, and unique among the tenant's
-// events.
+// idempotencyKey returns a key that is the same for all attempts and replays of an event. It is unique among the tenant's
+// events within the dedupe window, and repeats if the provider reuses an id later.
 //
 // The key includes the destination's name, unless it is the default destination. Two destinations may be services that claim
 // their keys in the same scope, and with equal keys only one of them would do its work.
 //
 // A person can ask that the provider's next resend of an event be delivered, instead of counting as a duplicate. Such a resend
 // gets a key of its own, because its work must be done again.
+//
+// Each event of a temporary destination gets a key of its own, too. Such events skip deduplication, which is the step that
+// makes equal provider ids distinct.
 func idempotencyKey(e *fsm.Event) string {
 	source := e.SourceName
 	if e.Destination != "" && e.Destination != fsm.DefaultDestination {
 		source += "/" + e.Destination
 	}
-	if e.Resent {
+	if e.Resent || e.Temporary() {
 		source += "/" + e.ID.String()
 	}
 	return headerText(e.Provider + ":" + source + ":" + e.ProviderID)

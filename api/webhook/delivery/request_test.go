@@ -177,6 +177,21 @@ func TestSigningSecrets(t *testing.T) {
 	}
 }
 
+func TestKeysOfEventsWithOneProviderID(t *testing.T) {
+	t.Parallel()
+	key := func(destination string, seq uint64) string {
+		return idempotencyKey(&fsm.Event{
+			ID: fsm.EventID{Seq: seq}, Provider: "generic", SourceName: "shop", Destination: destination, ProviderID: "77",
+		})
+	}
+	const laptop = fsm.TemporaryPrefix + "laptop"
+	if first := key(laptop, 1); first == key(laptop, 2) {
+		t.Errorf("two events of a temporary destination have the key %q", first)
+	}
+	expect(t, "the default destination's key", key(fsm.DefaultDestination, 1), "generic:shop:77")
+	expect(t, "another permanent destination's key", key("billing", 1), "generic:shop/billing:77")
+}
+
 func TestIdempotencyKeys(t *testing.T) {
 	t.Parallel()
 	for id, want := range map[string]string{
