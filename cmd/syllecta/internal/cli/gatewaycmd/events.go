@@ -71,7 +71,7 @@ type eventFilter struct {
 func (f *eventFilter) addTo(cmd *cobra.Command, allowed []string) {
 	flags := cmd.Flags()
 	flags.StringVar(&f.Provider, "provider", "", "filter by provider `name`, such as stripe")
-	flags.StringVar(&f.Source, "source", "", "filter by source `name`")
+	flags.StringVar(&f.Source, "source", "", "filter by source `name`, without the provider: \"eu\" for stripe/eu, \"default\" for stripe")
 	flags.StringVar(&f.Destination, "destination", "", "filter by destination `name`; a source's first destination is named \"default\"")
 	flags.StringVar(&f.Type, "type", "",
 		"filter by event `type`: Syllecta's (payment.refunded), the provider's (charge.refunded) or the fine type (failed:permanent); "+
@@ -135,7 +135,8 @@ func newEventsList(f *cli.TenantFlags) *cobra.Command {
 		Long: `List events, newest first, with counts by provider and status.
 
 The counts include all events that match --provider, --source, --destination, --type, --from and
---to. The CACHED column shows the number of duplicates.`,
+--to. The CACHED column counts each duplicate webhook once, as "syllecta usage" does. The other
+columns count a webhook once for each of its destinations.`,
 		Example: `  syllecta events list --tenant shop
   syllecta events list --tenant shop --status cached --provider stripe
   syllecta events list --api-key-file key --type 'payment.*' --from 2026-11-01 --limit 1000 --json`,
@@ -207,9 +208,31 @@ with --raw.`,
 		if client.CodeOf(err) == cli.CodeNotFound {
 			return explainUnknownEvent(ctx, f, c, args[0], err)
 		}
-		return f.Print(found, err, func() error { return printEvent(f.Term, found) })
+		return f.Print(found, err, func() error {
+			if err := printEvent(f.Term, found); err != nil {
+				return err
+			}
+			if raw {
+				f.Term.Note(whyStillMasked(found, f.Tenant()))
+			}
+			return nil
+		})
 	})
 	return cmd
+}
+
+// whyStillMasked explains why --raw has not revealed an event's sensitive values. It returns "" if nothing is masked. The tenant
+// is "" if the caller gave only an API key.
+func whyStillMasked(e *types.Event, tenant string) string {
+	switch {
+	case e.PayloadForm == "redacted":
+		return "--raw cannot reveal sensitive values, because the redacted_payload policy kept only a redacted copy of this payload"
+	case e.Masked != nil && *e.Masked:
+		return "sensitive values are still masked, because --raw requires the payload policy raw_debug_window, " +
+			"which also keeps payloads for up to 30 days; an admin can set it with: " +
+			"syllecta tenant update " + cli.ShellWord(cmp.Or(tenant, "TENANT")) + " --payload-policy raw_debug_window"
+	}
+	return ""
 }
 
 // maxSuggestedEvents limits the events that explainUnknownEvent suggests. A provider's id can belong to several events, for
@@ -281,7 +304,8 @@ func printCounts(t *cli.Terminal, byProvider map[string]types.EventCounts) error
 	w := t.NewTable("PROVIDER", "QUEUED", "PROCESSED", "DELIVERY FAILED", "HELD", "IGNORED", "CACHED")
 	for _, provider := range slices.Sorted(maps.Keys(byProvider)) {
 		n := byProvider[provider]
-		counts := cli.Numbers([]int64{n.Queued, n.Processed, n.DeliveryFailed, n.Held, n.Ignored, n.Cached})
+		duplicates := cmp.Or(n.CachedWebhooks, n.Cached) // the API omits the first count if the two are equal
+		counts := cli.Numbers([]int64{n.Queued, n.Processed, n.DeliveryFailed, n.Held, n.Ignored, duplicates})
 		w.AppendRow(cli.Row(append([]string{provider}, counts...)...))
 	}
 	return printPart(t, w)

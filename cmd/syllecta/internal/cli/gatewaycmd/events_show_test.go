@@ -41,3 +41,30 @@ func TestEventSaysWhichBodiesWereWithheld(t *testing.T) {
 		}
 	}
 }
+
+func TestRawSaysWhyValuesStayMasked(t *testing.T) {
+	t.Parallel()
+	answers := map[string]string{
+		"GET " + shopEvents + "/evt_masked":            `{"payloadForm":"raw","masked":true,"payload":{}}`,
+		"GET " + shopEvents + "/evt_masked?raw=true":   `{"payloadForm":"raw","masked":true,"payload":{}}`,
+		"GET " + shopEvents + "/evt_clear?raw=true":    `{"payloadForm":"raw","masked":false,"payload":{}}`,
+		"GET " + shopEvents + "/evt_redacted?raw=true": `{"payloadForm":"redacted","masked":false,"payload":{}}`,
+		"GET " + shopEvents + "/evt_gone?raw=true":     `{"payloadForm":"none"}`,
+	}
+	for args, want := range map[string]string{
+		"evt_masked --raw":        "syllecta tenant update shop --payload-policy raw_debug_window",
+		"evt_redacted --raw":      "only a redacted copy",
+		"evt_masked":              "",
+		"evt_masked --raw --json": "",
+		"evt_clear --raw":         "",
+		"evt_gone --raw":          "",
+	} {
+		_, got, _ := program.Run(t, clitest.NewAdminAPI(t, answers).Env(), strings.Fields("events show --tenant shop "+args)...)
+		if want == "" && got != "" {
+			t.Errorf("%s: stderr = %q, want nothing", args, got)
+		}
+		if !strings.Contains(got, want) {
+			t.Errorf("%s: stderr = %q, want it to contain %q", args, got, want)
+		}
+	}
+}

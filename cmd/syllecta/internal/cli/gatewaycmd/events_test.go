@@ -389,3 +389,17 @@ func TestLongTypeWidensNoTable(t *testing.T) {
 		t.Errorf("got %s, %v", &out, err)
 	}
 }
+
+func TestListCountsEachDuplicateOnce(t *testing.T) {
+	t.Parallel()
+	api := clitest.NewAdminAPI(t, map[string]string{
+		"GET " + shopEvents + "?limit=50": `{"events":[],"counts":{"github":{"cached":5},"stripe":{"cached":34,"cachedWebhooks":17}}}`,
+	})
+	out, _, _ := program.Run(t, api.Env(), "events", "list", "--tenant", "shop")
+	const want = "PROVIDER  QUEUED  PROCESSED  DELIVERY FAILED  HELD  IGNORED  CACHED\n" +
+		"github    0       0          0                0     0        5\n" +
+		"stripe    0       0          0                0     0        17\n"
+	if !strings.HasSuffix(out, want) {
+		t.Errorf("got:\n%swant it to end with:\n%s", out, want)
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/internal/input"
+	"github.com/syllecta/syllecta/internal/words"
 )
 
 // usageFlags are the flags of `syllecta usage`.
@@ -38,6 +39,9 @@ of the key's tenant.
   DELIVERED   events delivered
   FAILED      failed delivery attempts
   STORED      current size of locks, results and events in bytes, regardless of the selected days
+
+STORED includes the event history, which consists of delivered and ignored events. The Backoffice
+shows storage without the history. With --tenant, this command shows both figures.
 
 Days and months are in UTC.`,
 		Example: `  syllecta usage --tenant shop
@@ -167,6 +171,10 @@ func printMonth(t *cli.Terminal, m *types.MonthUsage) error {
 		out += fmt.Sprintf("stored now: %d of %d bytes\n", m.StoredBytes, m.StoredBytesLimit)
 	} else if m.StoredBytes > 0 {
 		out += fmt.Sprintf("stored now: %d bytes\n", m.StoredBytes)
+	}
+	if m.ReclaimableBytes > 0 {
+		kept := m.StoredBytes - m.ReclaimableBytes
+		out += fmt.Sprintf("without event history: %d bytes (%s); the history is evicted when space is needed\n", kept, words.Size(kept))
 	}
 	_, err := fmt.Fprint(t.Out, out)
 	return err

@@ -178,3 +178,15 @@ func TestUsageShowsStoredBytes(t *testing.T) {
 		t.Errorf("got %q, want it to end with %q", out, want)
 	}
 }
+
+func TestUsageShowsStorageWithoutHistory(t *testing.T) {
+	t.Parallel()
+	api := clitest.NewAdminAPI(t, map[string]string{
+		"GET /v1/admin/tenants/shop/usage": `{"month":{"month":"2026-11","storedBytes":2300000,"reclaimableBytes":2071000}}`,
+	})
+	out, _, _ := program.Run(t, api.Env(), "usage", "--tenant", "shop")
+	const want = "stored now: 2300000 bytes\nwithout event history: 229000 bytes (229 kB);"
+	if !strings.Contains(out, want) {
+		t.Errorf("got %q, want it to contain %q", out, want)
+	}
+}
