@@ -74,6 +74,14 @@ func signPagerDuty(r *Request, secret string, _ time.Time) {
 	r.Header.Set("X-PagerDuty-Signature", "v1="+sha256Hex("an older secret", r.Body)+",v1="+sha256Hex(secret, r.Body))
 }
 
+// signRevolut lists two signatures, as Revolut does while a secret is rotated.
+func signRevolut(r *Request, secret string, now time.Time) {
+	timestamp := fmt.Sprint(now.UnixMilli())
+	signed := "v1." + timestamp + "." + r.Body
+	r.Header.Set("Revolut-Request-Timestamp", timestamp)
+	r.Header.Set("Revolut-Signature", "v1="+sha256Hex("another secret", signed)+",v1="+sha256Hex(secret, signed))
+}
+
 func signTwitch(r *Request, secret string, now time.Time) {
 	timestamp := now.UTC().Format(time.RFC3339Nano)
 	signed := r.Header.Get("Twitch-Eventsub-Message-Id") + timestamp + r.Body

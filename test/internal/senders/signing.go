@@ -231,6 +231,13 @@ func signingSenders() []Sender {
 			},
 		},
 		{
+			Name:         "Revolut Merchant",
+			authenticate: signRevolut,
+			RepeatsBytes: true,
+			First:        Message{Body: `{"event":"ORDER_PAYMENT_DECLINED","order_id":"7"}`, Type: "ORDER_PAYMENT_DECLINED"},
+			Second:       Message{Body: `{"event":"ORDER_PAYMENT_DECLINED","order_id":"7"}`, Type: "ORDER_PAYMENT_DECLINED"},
+		},
+		{
 			Name:         "Sentry",
 			authenticate: signBody("Sentry-Hook-Signature", "", sha256Hex),
 			First: Message{
