@@ -52,6 +52,9 @@ To receive webhooks from a provider:
 
 3. Enter the URL that the command prints in the provider's webhook settings.
 
+Stripe does not guarantee the order of its events, so your handler should fetch the current object. To preserve the order in which they
+arrive, see [Order Stripe's events](tasks/webhooks.md#order-stripes-events).
+
 ## Supported providers
 
 The table lists the name to use in the command, what the provider calls its secret, and where to find the secret on the provider's website.
