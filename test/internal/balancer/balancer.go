@@ -1,4 +1,5 @@
-// Package balancer runs the manual's configurations of HAProxy and nginx. It replaces only their addresses and paths.
+// Package balancer runs the manual's configurations of HAProxy and nginx. It replaces only their addresses and paths, and
+// adds the manual's rewrite rule for senders that forbid a query string.
 //
 // A package that uses it must be directly below the directory test.
 package balancer
@@ -16,7 +17,10 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-const page = "../../docs/tasks/load-balancer.md"
+const (
+	page        = "../../docs/tasks/load-balancer.md"
+	sendersPage = "../../docs/webhooks/other-senders.md"
+)
 
 // Each of these names a program, and the language of its block on the page.
 const (
@@ -113,7 +117,7 @@ func (b *Balancer) haproxyCommand(c Config) *exec.Cmd {
 		pairs = append(pairs, "chroot /var/lib/haproxy", "", "user haproxy", "", "group haproxy", "")
 	}
 	// Debian's service uses a master process, too. With -dW, a warning about the configuration is an error.
-	return exec.Command(HAProxy, "-W", "-dW", "-f", write(b.t, b.dir, "haproxy.cfg", block(b.t, HAProxy, pairs...)))
+	return exec.Command(HAProxy, "-W", "-dW", "-f", write(b.t, b.dir, "haproxy.cfg", configuration(b.t, HAProxy, pairs...)))
 }
 
 func (b *Balancer) nginxCommand(c Config) *exec.Cmd {
@@ -126,7 +130,7 @@ func (b *Balancer) nginxCommand(c Config) *exec.Cmd {
 	for _, kind := range []string{"client_body", "proxy", "fastcgi", "uwsgi", "scgi"} {
 		config += kind + "_temp_path " + kind + ";\n"
 	}
-	config += block(b.t, Nginx, pairs...) + "}\n"
+	config += configuration(b.t, Nginx, pairs...) + "}\n"
 	return exec.Command(Nginx, "-p", b.dir, "-c", write(b.t, b.dir, "nginx.conf", config), "-e", "stderr")
 }
 
@@ -138,13 +142,23 @@ func (c Config) nodePairs() []string {
 // and connects from that IP address.
 func WriteSettings(t *testing.T, url, ip string) string {
 	t.Helper()
-	return write(t, t.TempDir(), "syllecta.toml", block(t, "toml", "https://syllecta.shop.example", url, "10.0.0.5", ip))
+	return write(t, t.TempDir(), "syllecta.toml", block(t, page, "toml", "https://syllecta.shop.example", url, "10.0.0.5", ip))
 }
 
-// block returns the page's first block in a language, with pairs of old and new text replaced.
-func block(t *testing.T, language string, pairs ...string) string {
+// configuration returns a program's configuration, with the rewrite rule in the place that the manual specifies.
+func configuration(t *testing.T, program string, pairs ...string) string {
 	t.Helper()
-	_, text, _ := strings.Cut(read(t, page), "```"+language+"\n")
+	next := "    use_backend "
+	if program == Nginx {
+		next = "    location "
+	}
+	return strings.Replace(block(t, page, program, pairs...), next, block(t, sendersPage, program)+next, 1)
+}
+
+// block returns a page's first block in a language, with pairs of old and new text replaced.
+func block(t *testing.T, path, language string, pairs ...string) string {
+	t.Helper()
+	_, text, _ := strings.Cut(read(t, path), "```"+language+"\n")
 	text, _, _ = strings.Cut(text, "```")
 	for i := 0; i < len(pairs); i += 2 {
 		if !strings.Contains(text, pairs[i]) {
