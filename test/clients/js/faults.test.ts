@@ -90,6 +90,7 @@ for (const [host, laterLookup, usesLastAnswer] of [
   ["silent.invalid", () => {}, true],
   ["failing.invalid", (done: LookupDone) => done(lookupError("EAI_AGAIN")), true],
   ["deleted.invalid", (done: LookupDone) => done(lookupError("ENOTFOUND")), false],
+  ["moved-slowly.invalid", (done: LookupDone) => void setTimeout(done, 700, null, [{ address: "127.0.0.2", family: 4 }]), false],
   ["moved.invalid", (done: LookupDone) => done(null, [{ address: "127.0.0.2", family: 4 }]), false],
 ] as const) {
   test(`a new connection to ${host} ${usesLastAnswer ? "uses" : "does not use"} the last address`, async (t) => {
@@ -104,6 +105,13 @@ for (const [host, laterLookup, usesLastAnswer] of [
     else await assert.rejects(new Syllecta({ servers, timeoutMs: 1000 }).get("s", "k"), { code: "unavailable" })
   })
 }
+
+test("a lost query is repeated", async (t) => {
+  const { port } = new URL(await listen((_, res) => res.end(absent)))
+  const lookup = t.mock.method(dns, "lookup", (_: string, __: object, done: LookupDone) => done(null, [{ address: "127.0.0.1", family: 4 }]))
+  lookup.mock.mockImplementationOnce(() => {})
+  assert.equal((await new Syllecta({ servers: `http://lost.invalid:${port}` }).get("s", "k")).state, "absent")
+})
 
 test("a process waits at its exit for a result, and not for a release", async () => {
   await Promise.all([["() => 7", 4], ["() => Promise.reject()", Infinity]].map(async ([work, refusals]: [string, number]) => {

@@ -27,6 +27,14 @@ for (const [name, ...flags] of [["bun"], ["deno", "--allow-net", "--allow-env", 
   })
 }
 
+// The certificate lacks the name localhost, so an error about it shows that the client has connected.
+test("deno needs permission only for the server's host and port", () => {
+  const host = `localhost:${new URL(process.env.TLS_SERVER!).port}`
+  const options = JSON.stringify({ servers: `https://${host}`, caFile: process.env.TLS_CA_FILE, timeoutMs: 5000 })
+  writeFileSync("dist/main.js", `import { Syllecta } from "syllecta"; await new Syllecta(${options}).get("s", "k").catch((e) => console.log(e.message))`)
+  assert.match(run(".", bin("deno"), "run", `--allow-net=${host}`, "--allow-env", "--allow-read", "--no-lock", "dist/main.js"), /certificate/)
+})
+
 test("workerd, without the APIs of Node", () => {
   writeFileSync("dist/main.js", `export { worker as default } from "./portable.js"`)
   run("dist", bin("bun"), "build", "main.js", "--external=node:*", "--outfile=bundle.js")

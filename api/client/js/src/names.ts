@@ -3,19 +3,24 @@
 import type { LookupAddress, LookupOptions } from "node:dns"
 import { after, now } from "./time.js"
 
-/** How long a lookup may take before the last answer is used. */
-const patienceMs = 500
+/** How long a lookup may take before the last answer is used. A connection to an outdated address could stay in use for long. */
+const patienceMs = 3000
+/** The same, if the previous lookup has taken longer than patienceMs. */
+const shortPatienceMs = 500
+/** The age of a lookup at which a second one begins. The resolver would repeat a lost query only after five seconds. */
+const askAgainMs = 1000
 const maxNames = 256
 
-interface Lookup {
+/** Wait lasts until the first of its lookups ends. It has at most two, because Node runs only two at a time for the whole process. */
+interface Wait {
   began: number
-  addresses: Promise<LookupAddress[]>
+  lookups: Promise<LookupAddress[]>[]
 }
 
 interface Name {
   lastAnswer?: LookupAddress[]
-  /** There is at most one, because Node runs only two lookups at a time for the whole process. */
-  running?: Lookup
+  wasSlow?: boolean
+  wait?: Wait
 }
 
 const names = new Map<string, Name>()
@@ -23,16 +28,19 @@ const names = new Map<string, Name>()
 /** addressesOf returns at least one address. The caller must not modify the array. */
 export async function addressesOf(host: string, options: LookupOptions): Promise<LookupAddress[]> {
   const name = nameOf(host)
-  name.running ??= { began: now(), addresses: refresh(name, host, options) }
-  const { lastAnswer, running } = name
-  if (!lastAnswer) return running.addresses
+  name.wait ??= { began: now(), lookups: [] }
+  const { lastAnswer, wait } = name
+  const wanted = now() < wait.began + askAgainMs ? 1 : 2
+  if (wait.lookups.length < wanted) wait.lookups.push(settle(name, wait, lookUp(host, options)))
+  if (!lastAnswer) return Promise.race(wait.lookups)
 
+  const overdueAt = wait.began + (name.wasSlow ? shortPatienceMs : patienceMs)
   let cancel = (): void => {}
   const overdue = new Promise<LookupAddress[]>((resolve) => {
-    cancel = after(running.began + patienceMs - now(), () => resolve(lastAnswer))
+    cancel = after(overdueAt - now(), () => resolve(lastAnswer))
   })
   try {
-    return await Promise.race([running.addresses, overdue])
+    return await Promise.race([...wait.lookups, overdue])
   } finally {
     cancel()
   }
@@ -47,17 +55,22 @@ function nameOf(host: string): Name {
   return name
 }
 
-/** refresh asks the name servers. "No such host" is an answer, too, but any other failure keeps the last answer. */
-async function refresh(name: Name, host: string, options: LookupOptions): Promise<LookupAddress[]> {
+/** settle ends a wait with the outcome of a lookup. "No such host" is an answer, too, but any other failure keeps the last answer. */
+async function settle(name: Name, wait: Wait, lookup: Promise<LookupAddress[]>): Promise<LookupAddress[]> {
+  let answer: LookupAddress[] | undefined
   try {
-    name.lastAnswer = await lookUp(host, options)
+    answer = await lookup
   } catch (error) {
-    if ((error as { code?: string }).code === "ENOTFOUND") name.lastAnswer = undefined
-    if (!name.lastAnswer) throw error
+    if ((error as { code?: string }).code !== "ENOTFOUND") answer = name.lastAnswer
+    if (!answer) throw error
   } finally {
-    name.running = undefined
+    if (name.wait === wait) {
+      name.lastAnswer = answer
+      name.wasSlow = now() > wait.began + patienceMs
+      name.wait = undefined
+    }
   }
-  return name.lastAnswer
+  return answer
 }
 
 /** lookUp calls the same function as node:net does, which a program may have replaced. */

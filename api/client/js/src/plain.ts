@@ -2,6 +2,9 @@
 
 export const hasNodeModules = (): boolean => Boolean(globalThis.process?.getBuiltinModule)
 
+/** Other runtimes imitate the modules of Node, but not in every detail. */
+export const inNode: boolean = !["Bun", "Deno", "WebSocketPair"].some((name) => name in globalThis)
+
 /** Workers forbid a request to wait for the I/O of another. */
 export const inWorker: boolean = "WebSocketPair" in globalThis || "EdgeRuntime" in globalThis
 

@@ -3,6 +3,7 @@ import type { LookupAddress } from "node:dns"
 import type { Agent, ClientRequest } from "node:http"
 import type { LookupFunction } from "node:net"
 import { addressesOf } from "./names.js"
+import { inNode } from "./plain.js"
 import { now } from "./time.js"
 
 /** How long an unused connection is kept, as by fetch. Servers and proxies keep theirs for longer. */
@@ -39,7 +40,9 @@ export function condemn({ protocol, host }: URL, { socket }: ClientRequest): voi
 }
 
 /** lookupOf resolves a name, and puts the addresses last that were silent last. */
-export function lookupOf({ host }: URL): LookupFunction {
+export function lookupOf({ host }: URL): LookupFunction | undefined {
+  // With a lookup function, Deno needs wider permissions, and older versions of Bun expect the IP address in the certificate.
+  if (!inNode && !silentAt.size) return undefined
   const rank = ({ address }: LookupAddress): number => silentAt.get(`${host} ${address}`) ?? -1
   return (name, options, done) => {
     function found(addresses: LookupAddress[]): void {

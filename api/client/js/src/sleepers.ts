@@ -1,5 +1,6 @@
 // Which holders of a fake wait for a timer of their own, and so go on without the test. Only Node can tell.
 import { current, holdOf, type Hold, type RecordID } from "./held.js"
+import { inNode } from "./plain.js"
 
 type Timer = { hasRef(): boolean; _destroyed?: boolean }
 
@@ -11,7 +12,6 @@ function init(_id: number, type: string, _trigger: number, timer: object): void 
 }
 
 // The other runtimes have a createHook that warns or throws.
-const inNode = !["Bun", "Deno", "WebSocketPair"].some((name) => name in globalThis)
 const hook = inNode ? globalThis.process?.getBuiltinModule?.("node:async_hooks")?.createHook({ init }) : undefined
 
 /** noteHolder watches the timers only while there is a holder, because the hook slows down every promise. */
