@@ -59,6 +59,7 @@ var defaultPool = newPool(nil)
 
 func newPool(config *tls.Config) *pool {
 	p := &pool{tls: config, lookup: hostdial.System, connect: new(net.Dialer).DialContext}
+	p.names.Patience = dialTimeout
 	p.names.Resolve = func(ctx context.Context, host string) ([]net.IPAddr, error) { return p.lookup(ctx, host) }
 	p.current.Store(p.newGeneration(0, time.Time{}))
 	return p

@@ -2,7 +2,7 @@
 //
 // If the first name server is silent, each lookup takes five seconds, which is longer than our attempts to connect. net.Dialer
 // would cancel the lookup with the attempt, so no attempt would ever succeed. Here, a lookup outlives its attempt, and a
-// connection uses the last answer if the name servers fail or take more than half a second. This is not a cache: working name
+// connection uses the last answer if the name servers fail or take too long. This is not a cache: working name
 // servers are asked for every connection.
 package hostdial
 

@@ -102,6 +102,19 @@ func TestLookups(t *testing.T) {
 	}
 }
 
+func TestPatienceLastsUntilALookupExceedsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slow := reply{after: 700 * time.Millisecond, ips: newIP}
+		names, _ := scripted(t, reply{ips: oldIP}, slow, reply{after: 5 * time.Second, ips: newIP})
+		names.Patience = 900 * time.Millisecond
+		wantLookup(t, names, reply{ips: oldIP})
+		wantLookup(t, names, slow)
+		wantLookup(t, names, reply{after: names.Patience, ips: newIP})
+		time.Sleep(time.Minute)
+		wantLookup(t, names, reply{after: minPatience, ips: newIP})
+	})
+}
+
 func TestConcurrentCallersShareALookup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		answer := reply{after: time.Millisecond, ips: oldIP}

@@ -9,9 +9,8 @@ import (
 )
 
 const (
-	// patience is how long a lookup may take before the last answer is used. Working name servers respond sooner, so a changed
-	// address is used by the very next connection.
-	patience = 500 * time.Millisecond
+	// minPatience is the least time that a lookup may take before the last answer is used.
+	minPatience = 500 * time.Millisecond
 	// askAgainAfter is the age at which a running lookup is no longer shared. The resolver would repeat a lost query only after
 	// five seconds.
 	askAgainAfter = time.Second
@@ -29,6 +28,9 @@ var ErrStillLookingUp = errors.New("the name servers have not responded yet")
 type Names struct {
 	// Resolve replaces the system's resolver.
 	Resolve func(ctx context.Context, host string) ([]net.IPAddr, error)
+	// Patience lengthens the wait for a new answer, unless the previous lookup has taken even longer. Set it if a connection to
+	// an outdated address could succeed, and would then stay in use.
+	Patience time.Duration
 
 	mu    sync.Mutex // guards names and their fields
 	names map[string]*name
@@ -39,11 +41,12 @@ var Peers = new(Names)
 
 // name is what is known about one host name.
 type name struct {
-	ips     []net.IPAddr // the last answer; never modified
-	err     error        // of the last lookup
-	current time.Time    // when the lookup began that gave the last answer
-	asked   time.Time    // when the newest lookup began
-	wait    *wait        // nil unless a lookup has begun since the last one ended
+	ips     []net.IPAddr  // the last answer; never modified
+	err     error         // of the last lookup
+	current time.Time     // when the lookup began that gave the last answer
+	asked   time.Time     // when the newest lookup began
+	took    time.Duration // of the last lookup
+	wait    *wait         // nil unless a lookup has begun since the last one ended
 }
 
 // wait lasts from the start of a lookup until any lookup of that name ends.
@@ -63,7 +66,7 @@ func (s *Names) Lookup(ctx context.Context, host string) ([]net.IPAddr, error) {
 	over := n.wait.over
 	var overdue <-chan time.Time
 	if len(n.ips) > 0 {
-		overdue = time.After(patience - time.Since(n.wait.began))
+		overdue = time.After(s.patienceWith(n) - time.Since(n.wait.began))
 	}
 	s.mu.Unlock()
 
@@ -85,6 +88,14 @@ func (s *Names) Lookup(ctx context.Context, host string) ([]net.IPAddr, error) {
 	default:
 		return nil, &net.DNSError{Name: host, Err: ErrStillLookingUp.Error(), UnwrapErr: ErrStillLookingUp, IsTimeout: true}
 	}
+}
+
+// patienceWith returns how long a lookup of the name may take before the last answer is used. The caller holds mu.
+func (s *Names) patienceWith(n *name) time.Duration {
+	if n.took > s.Patience {
+		return minPatience
+	}
+	return max(s.Patience, minPatience)
 }
 
 // Refresh looks up a host in the background, unless that was done recently. Call it for a host that may be needed later, so
@@ -156,6 +167,7 @@ func (n *name) record(began time.Time, ips []net.IPAddr, err error) {
 		return
 	}
 	n.err = err
+	n.took = time.Since(began)
 	dnsErr, _ := errors.AsType[*net.DNSError](err)
 	if answered := err == nil || (dnsErr != nil && dnsErr.IsNotFound); answered {
 		n.ips = ips

@@ -94,7 +94,6 @@ func testClusterStartsWithOneNameServerDown(t *testing.T) {
 	c := planNamedCluster(t)
 	c.dns.Silence(1)
 	c.start()
-	c.awaitLookups()
 	wantWebhooksAccepted(t, c.Nodes)
 }
 
@@ -139,7 +138,7 @@ func testLeaderRestartsWithBothNameServersDown(t *testing.T) {
 	wantWebhooksAccepted(t, followers)
 	t.Logf("both other nodes accepted a webhook after %v", time.Since(began).Round(time.Millisecond))
 
-	// The new process has no earlier answers, so it must wait for a name server.
+	// The new process has no earlier answers, so it can rejoin only once a name server is back.
 	leader.Start()
 	wantWebhooksAccepted(t, followers)
 	c.dns.Silence(0)

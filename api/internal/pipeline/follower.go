@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/ctxtime"
+	"github.com/syllecta/syllecta/internal/hostdial"
 )
 
 // attemptResult says what became of an attempt to serve a request, after the attempt has failed at this node.
@@ -118,6 +119,9 @@ const (
 	attemptPause = 50 * time.Millisecond
 	// leaderlessWait is the shortest time that a request waits for a leader.
 	leaderlessWait = 50 * time.Millisecond
+	// firstLookupWait is how long a request waits if this node has never resolved the leader's name. A silent name server delays
+	// the answer by five seconds.
+	firstLookupWait = 6 * time.Second
 
 	// maxLeaderWaits is the number of slots for requests that wait for a leader. A request takes one slot, and one more for
 	// every leaderWaitBytes of its body. So the bodies of all waiting requests take at most 64 MiB together.
@@ -167,6 +171,9 @@ func (w *leaderWait) next(ctx context.Context) bool {
 		// The time for which the node has already been without a leader counts towards the wait. If that time is longer than
 		// an election takes, a leader is unlikely to come soon, so the request waits only for leaderlessWait.
 		w.until = time.Now().Add(max(leaderlessWait, longest-w.c.node.LeaderlessFor()))
+	}
+	if lookupEnds := w.c.start.Add(firstLookupWait); lookupEnds.After(w.until) && errors.Is(w.c.forwardErr, hostdial.ErrStillLookingUp) {
+		w.until = lookupEnds
 	}
 	defer func() { w.last = time.Now() }()
 	ctx, cancel := context.WithDeadline(ctx, w.until)
