@@ -44,8 +44,9 @@ func TestHTTPAPIStays(t *testing.T) {
 	t.Parallel()
 	tool := install(t, oasdiff)
 	breaks := func(old, description string) string {
-		old = withoutGeneratorHints(t, old)
-		description = withoutGeneratorHints(t, description)
+		if hasHints := strings.Contains(read(t, old), `"x-anyOf"`); !hasHints {
+			description = withoutGeneratorHints(t, description)
+		}
 		return strings.TrimSpace(run(t, "", tool, "breaking", old, description, "--format=json", "--severity-levels=oasdiff-levels.txt"))
 	}
 	const file = "/api/openapi.json"
