@@ -14,6 +14,9 @@ type Arrivals struct {
 	// OldestPayloadAtMs is the wall-clock time of arrival of the oldest delivered or ignored event that still has its
 	// complete payload. It is 0 if there is no such event, and always 0 below Level7.
 	OldestPayloadAtMs int64
+	// LastTakenAtMs is when the newest event for this one destination arrived. Unlike the other fields, it ignores the source's
+	// other destinations.
+	LastTakenAtMs int64
 
 	events     int64 // the number of stored events, without synthetic ones
 	sourceGone bool  // the source was deleted
@@ -23,6 +26,7 @@ type Arrivals struct {
 // events. Several calls may run at once.
 func (m *Machine) Arrivals(id SourceID) Arrivals {
 	all := m.events.arrivals[id]
+	all.LastTakenAtMs = m.events.lastTaken[id]
 	source := m.directory.SourceByID(id)
 	if source == nil {
 		return all

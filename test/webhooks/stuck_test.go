@@ -31,12 +31,15 @@ func TestStuckEventIsSeen(t *testing.T) {
 		"provider": "generic", "callbackUrl": handler.URL, "secrets": []string{harness.WebhookSecret},
 	}, new(json.RawMessage))
 
-	// run sends a good event, and then runs a command at a follower. It ignores the exit code, because a busy machine can give
-	// doctor other warnings.
-	run := func(line string) string {
-		sendWebhook(c, rand.Text(), `{"ok":true}`)
+	// runQuietly runs a command at a follower. It ignores the exit code, because a busy machine can give doctor other warnings.
+	runQuietly := func(line string) string {
 		output, _ := harness.Command(t.Context(), c.Followers()[0], strings.Fields(line)...)
 		return output
+	}
+	// run sends a good event first.
+	run := func(line string) string {
+		sendWebhook(c, rand.Text(), `{"ok":true}`)
+		return runQuietly(line)
 	}
 	await := func(line, want string) {
 		t.Helper()
@@ -60,6 +63,13 @@ func TestStuckEventIsSeen(t *testing.T) {
 	await("source show generic --tenant acme", text)
 	await("doctor", "syllecta events list "+filter)
 	await("events list "+filter, "payment.succeeded  queued")
+
+	t.Log("without other traffic, its retries open the breaker, but the destination does not count as down")
+	testcluster.Eventually(t, "the breaker is open", func() bool {
+		runQuietly(retry)
+		return strings.Contains(runQuietly("source list --tenant acme"), "breaker")
+	})
+	testcluster.Eventually(t, "doctor names the event", func() bool { return strings.Contains(runQuietly("doctor"), text) })
 
 	t.Log("a new leader warns, too")
 	c.Leader().Kill()

@@ -127,7 +127,7 @@ func TestStuckEventsAreExportedUnlessTheDestinationIsDown(t *testing.T) {
 	stateOf := n.Server.Gateway.Destination
 	n.Server.Gateway.Destination = func(s *fsm.Source) delivery.DestinationState {
 		state := stateOf(s)
-		state.Stuck.Count = 1
+		state.Stuck = delivery.StuckEvents{Count: 1, NewestMs: n.NowMs}
 		return state
 	}
 	// Two destinations have queued events, and the first tenant's is down.

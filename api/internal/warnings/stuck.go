@@ -2,13 +2,14 @@ package warnings
 
 import (
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/stucktext"
 )
 
 // eventsStuck warns of events that keep failing, unless sourceFailing reports their destination.
 func (v *tenantView) eventsStuck() (found []types.Warning) {
 	for _, s := range v.destinations() {
-		if !v.HasStuck(s) {
+		if v.NewestStuckMs(s) == 0 {
 			continue
 		}
 		stuck := v.Delivery(s).Stuck
@@ -22,4 +23,11 @@ func (v *tenantView) eventsStuck() (found []types.Warning) {
 		found = append(found, w)
 	}
 	return found
+}
+
+// failsOnlyStuckEvents reports whether a destination has accepted newer events than all that still wait. Its last attempts may
+// have failed for hours, but only because nothing else has arrived.
+func (v *tenantView) failsOnlyStuckEvents(s *fsm.Source, d *types.SourceDelivery) bool {
+	allWaitingAreStuck := d.Stuck != nil && d.Stuck.Count == d.Queued+d.Failed
+	return allWaitingAreStuck && v.Node.Arrivals(s.ID).LastTakenAtMs > v.NewestStuckMs(s)
 }

@@ -56,8 +56,8 @@ type View struct {
 	Delivery func(*fsm.Source) types.SourceDelivery
 	// Inherited returns an earlier leader's failed attempt; see delivery.DestinationState.InheritedFailure.
 	Inherited func(*fsm.Source) fsm.Attempt
-	// HasStuck reports whether Delivery may return stuck events. Unlike Delivery, it does not lock the state machine.
-	HasStuck func(*fsm.Source) bool
+	// NewestStuckMs returns when the newest stuck event was received, or 0. Unlike Delivery, it does not lock the state machine.
+	NewestStuckMs func(*fsm.Source) int64
 	// Refusing returns the same as the field Refusing of Intake, at less cost.
 	Refusing func(*fsm.Source) *types.Refusal
 	Intake   func(*fsm.Source) types.SourceIntake
@@ -168,7 +168,7 @@ func (v *tenantView) failureOf(s *fsm.Source) (w types.Warning, fails bool) {
 	if disabledByCluster && d.Queued > 0 && !v.tenant.Suspended {
 		return v.disabled(s, d.Queued), true
 	}
-	if d.NextAttemptAt.IsZero() {
+	if d.NextAttemptAt.IsZero() || v.failsOnlyStuckEvents(s, &d) {
 		return w, false
 	}
 

@@ -35,6 +35,7 @@ type Node interface {
 	SourceRoom(id fsm.SourceID, nowMs int64) (fsm.SourceRoom, bool)
 	Undelivered(t fsm.TenantID) fsm.Undelivered
 	AwaitingEvents(id fsm.SourceID) fsm.AwaitingEvents
+	Arrivals(id fsm.SourceID) fsm.Arrivals
 	LapsedLocks() map[fsm.TenantID]fsm.LapsedLocks
 }
 

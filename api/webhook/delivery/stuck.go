@@ -23,8 +23,8 @@ const (
 // StuckEvents describes those events of a destination for which [fsm.Event.Stuck] is true.
 type StuckEvents struct {
 	Count int64
-	// SinceMs is when the oldest of them was received.
-	SinceMs int64
+	// SinceMs and NewestMs are when the oldest and the newest of them were received.
+	SinceMs, NewestMs int64
 	// Event is the one that failed last. Type is the provider's name for its type, and LastFailure is that attempt.
 	Event       fsm.EventID
 	Type        string
@@ -39,6 +39,7 @@ func (s *StuckEvents) add(e *fsm.Event) {
 	if isFirst || e.ReceivedAtMs < s.SinceMs {
 		s.SinceMs = e.ReceivedAtMs
 	}
+	s.NewestMs = max(s.NewestMs, e.ReceivedAtMs)
 	kind := cmp.Or(e.RawType, e.Type)
 	if !isFirst && kind != s.Type {
 		s.OtherTypes = true

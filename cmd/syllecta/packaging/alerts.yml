@@ -353,7 +353,7 @@ groups:
           summary: "{{ $labels.job }} delivers events more than a minute late."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
 
-      # At a quiet destination, source_failing replaces this warning from each failed retry until the next delivery. The long
+      # At a quiet destination, source_failing replaces this warning from each new failing event until the next delivery. The long
       # range bridges that, and the short one ends the alert soon after the events are delivered.
       - alert: SyllectaEventsStuck
         expr: |-
