@@ -18,10 +18,20 @@ type input struct {
 	Required                       bool
 	// Kept is set if the stored value stays unchanged when the form lacks the field.
 	Kept bool
+	// Exact is set if spaces around the value are part of it.
+	Exact bool
 }
 
 // typed returns a field of the posted form, without the spaces that pasting adds.
 func (v *visit) typed(name string) string { return parse.Trim(v.r.PostFormValue(name)) }
+
+// typedInput returns the posted value of a field.
+func (v *visit) typedInput(in input) string {
+	if in.Exact {
+		return v.r.PostFormValue(in.Name)
+	}
+	return v.typed(in.Name)
+}
 
 // checkInputs validates a posted form against the fields that its dialog has shown. The form must contain every required
 // field. It must also contain every field that showed a value, because leaving such a field out would erase the value.

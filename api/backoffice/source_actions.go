@@ -68,7 +68,7 @@ func actOnSource(ctx context.Context, v *visit) (page, error) {
 	}
 	for i := range a.Inputs {
 		if in := &a.Inputs[i]; in.Name != "secret" {
-			in.Value = v.typed(in.Name)
+			in.Value = v.typedInput(*in)
 		}
 	}
 	return v.formAgain(a.question, err)
@@ -212,10 +212,18 @@ func changeSettings(v *visit, s *openSource) *sourceAction {
 		)
 	}
 	q.Inputs = s.ownSettings(q.Inputs)
+	if v.hasSignatureInputs(s) {
+		q.Inputs = withSignatureInputs(q.Inputs, s.Options)
+	}
 	return &sourceAction{q, func(ctx context.Context) (page, error) {
 		settings, err := v.typedSettings()
 		if err != nil {
 			return nil, err
+		}
+		if v.hasSignatureInputs(s) {
+			if settings.Options, err = v.typedSignatureOptions(s.Options.HMAC); err != nil {
+				return nil, err
+			}
 		}
 		// For a source with several destinations, send only the settings of the source itself. The settings of destinations
 		// are absent from this form, and sending their empty values would reset the first destination's settings.
@@ -256,8 +264,10 @@ func (s *openSource) Format() string {
 }
 
 // OptionsJSON returns the options as the API takes them, or "" if there are none.
-func (s *openSource) OptionsJSON() string {
-	text, _ := json.Marshal(s.Options) // cannot fail, because the options have only strings and numbers
+func (s *openSource) OptionsJSON() string { return optionsJSON(s.Options) }
+
+func optionsJSON(options types.SourceOptions) string {
+	text, _ := json.Marshal(options) // cannot fail, because the options have only strings and numbers
 	return strings.TrimPrefix(string(text), "{}")
 }
 
@@ -286,13 +296,19 @@ func (v *visit) typedSettings() (s types.SourceSettings, err error) {
 		return s, err
 	}
 	if v.r.PostForm.Has("options") {
-		options := json.NewDecoder(strings.NewReader(cmp.Or(v.typed("options"), "{}")))
-		options.DisallowUnknownFields()
-		if err := options.Decode(&s.Options); err != nil {
-			return s, badInput("options: " + strings.TrimPrefix(err.Error(), "json: "))
-		}
+		s.Options, err = v.typedOptions("options")
 	}
-	return s, nil
+	return s, err
+}
+
+// typedOptions reads a field with a source's options as JSON.
+func (v *visit) typedOptions(name string) (options *types.SourceOptions, err error) {
+	decoder := json.NewDecoder(strings.NewReader(cmp.Or(v.typed(name), "{}")))
+	decoder.DisallowUnknownFields()
+	if err := decoder.Decode(&options); err != nil {
+		return nil, badInput("options: " + strings.TrimPrefix(err.Error(), "json: "))
+	}
+	return options, nil
 }
 
 // typedRetryDelays reads the retry schedule, in seconds. An empty field gives an empty list, which restores the default.

@@ -31,6 +31,7 @@ type sourceForm struct {
 	// "basic"), or by a signature ("").
 	Proof, TokenName, TokenPrefix              string
 	Challenge, ChallengeHeader, ChallengeField string
+	Signature                                  []input
 	// Dedupe is "off", or "" for the default. Only the generic provider's form offers that choice.
 	Dedupe string
 }
@@ -74,6 +75,7 @@ func (v *visit) sourceForm(providers *types.ProviderList, name string) (*sourceF
 		Destination: v.typed("callbackUrl"), Rate: v.typed("maxPerSecond"), Options: v.typed("options"), Dedupe: v.typed("dedupe"),
 		Proof: v.typed("proof"), TokenName: v.typed("tokenName"), TokenPrefix: v.typed("tokenPrefix"),
 		Challenge: v.typed("challenge"), ChallengeHeader: v.typed("challengeHeader"), ChallengeField: v.typed("challengeField"),
+		Signature: v.typedSignatureInputs(),
 	}
 	if f.From.Name == "" {
 		return nil, errNotFound
@@ -132,6 +134,9 @@ func (f *sourceForm) create(ctx context.Context, v *visit) (*types.Source, error
 	if err := f.addProof(in.Options); err != nil {
 		return nil, err
 	}
+	if err := v.addSignature(in.Options, nil); err != nil {
+		return nil, err
+	}
 	switch secret := v.typed("secret"); {
 	case !f.From.NeedsSecret:
 		in.Options.WebhookID = secret
@@ -155,7 +160,7 @@ func (f *sourceForm) addProof(o *types.SourceOptions) error {
 	case named && f.TokenName == "":
 		return badInput("Token name: specify the header or parameter that contains the token")
 	case !named && f.TokenName+f.TokenPrefix != "":
-		return badInput("Token name and Prefix: select a token method above, or leave them empty")
+		return badInput("Token name and Token prefix: select a token method above, or leave them empty")
 	case f.Proof == "":
 		return nil
 	}
