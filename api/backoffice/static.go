@@ -22,7 +22,7 @@ import (
 // it for a year.
 const staticPath = root + "/static/"
 
-//go:embed static/app.css static/app.js static/icons.svg static/favicon.svg static/vendor/htmx.min.js
+//go:embed static/app.css static/app.js static/app.focus.js static/icons.svg static/favicon.svg static/vendor/htmx.min.js
 var staticSources embed.FS
 
 //go:embed templates/*.html
@@ -40,11 +40,11 @@ var (
 	staticNames = make(map[string]string)      // maps a plain name to the name with the hash
 )
 
-// loadStatic prepares the static files. The served app.js contains both htmx and our own script, which saves a request.
-// open.js contains only our script. It is for the pages that are shown without a session, because they need no htmx.
+// loadStatic prepares the static files. The served app.js contains both htmx and our own scripts, which saves a request.
+// open.js contains only static/app.js. It is for the pages that are shown without a session, because they need no htmx.
 var loadStatic = sync.OnceFunc(func() {
 	addStatic("app.css", "text/css; charset=utf-8", "static/app.css")
-	addStatic("app.js", "text/javascript; charset=utf-8", "static/vendor/htmx.min.js", "static/app.js")
+	addStatic("app.js", "text/javascript; charset=utf-8", "static/vendor/htmx.min.js", "static/app.js", "static/app.focus.js")
 	addStatic("open.js", "text/javascript; charset=utf-8", "static/app.js")
 	addStatic("icons.svg", "image/svg+xml", "static/icons.svg")
 	addStatic("favicon.svg", "image/svg+xml", "static/favicon.svg")

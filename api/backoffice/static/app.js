@@ -103,7 +103,8 @@ if (keys) keys.checked = localStorage.keys !== 'off'
 keys?.addEventListener('change', () => { localStorage.keys = keys.checked ? 'on' : 'off' })
 addEventListener('keydown', e => {
   if (!keys?.checked || e.ctrlKey || e.metaKey || e.altKey || $('dialog[open]') || e.target.matches('input, textarea, select')) return
-  const rows = [...document.querySelectorAll('.open')], at = rows.indexOf(document.activeElement)
+  const rows = [...document.querySelectorAll('.open')]
+  const at = rows.indexOf(e.target.closest('.drawer') ? $('[aria-selected] .open') : document.activeElement)
   if (go) [...document.querySelectorAll('.rail li a')].find(a => a.textContent.trim().toLowerCase().startsWith(e.key))?.click()
   go = !go && e.key === 'g'
   if (e.key === 'j') rows[Math.min(at + 1, rows.length - 1)]?.focus()
