@@ -49,7 +49,7 @@ func (b *tab) show(v view) {
 	b.do("resizing", chromedp.EmulateViewport(v.width, 900))
 }
 
-// TestEveryPage finds no violation of accessibility rules, no message in the console and no sideways scrolling.
+// TestEveryPage finds no violation of accessibility rules, no message in the console, no overlap and no sideways scrolling.
 func TestEveryPage(t *testing.T) {
 	testcluster.Nightly(t)
 	t.Parallel()
@@ -70,6 +70,7 @@ func TestEveryPage(t *testing.T) {
 				t.Errorf("%s, %d px, %s: %s", name, v.width, v.theme, fault)
 			}
 		}
+		b.checkOverlaps(name, 390, 1280)
 		b.photograph(name)
 	}
 	visit := func(name, path, says string) {
