@@ -40,11 +40,12 @@ func (v *visit) openDestination(source *openSource, d *types.Destination) *openS
 // linkEvents adds the links to the events that a filter selects, if the visitor may read them.
 func (s *openSource) linkEvents(v *visit, filter url.Values) {
 	s.filter = filter
+	s.StuckLinks = v.stuckLinks(s.eventFilter(), s.Delivery.Stuck)
 	if v.allows("events:read") {
 		query := "?" + filter.Encode()
 		s.Events = v.Path("events") + query
-		s.Ignore = v.Path("ignores") + query + "&last=month&older"
-		s.Replay = v.Path("replays") + query + "&status=delivery_failed&last=month&older"
+		s.Ignore = v.Path("ignores") + query + "&last=any"
+		s.Replay = v.Path("replays") + query + "&status=delivery_failed"
 	}
 }
 
@@ -55,12 +56,12 @@ func (s *openSource) linkEvents(v *visit, filter url.Values) {
 // carries its result. The confirmation page counts again.
 func (s *openSource) offerLastWeek(ctx context.Context, v *visit) {
 	query := url.Values{
-		"provider": s.filter["provider"], "source": s.filter["source"], "toDestination": {s.Destination}, "last": {"week"},
+		"provider": s.filter["provider"], "source": s.filter["source"], "toDestination": {s.Destination}, "last": {lastWeek.value},
 	}
 	pollQuery := v.r.URL.Query()
 	rateLimited := false
 	if !v.poll() || !pollQuery.Has("lacks") {
-		filter, _ := v.eventFilter(query)
+		filter := v.windowFor(lastWeek).filter(query)
 		dryRun := types.EventReplay{EventFilter: filter, ToDestination: s.Destination, MissingOnly: true, DryRun: true}
 		found, err := v.api.ReplayEvents(ctx, dryRun)
 		pollQuery.Del("all")

@@ -78,7 +78,7 @@ func TestDestinationPages(t *testing.T) {
 	lacks(shown.Body.String(), "chargeback.opened")
 	const replays = "/backoffice/t/demo/replays?provider=stripe&source=default&destination=billing&older&status="
 	b.Want(b.Send("GET", replays+"delivery_failed", nil), 200, "There are no matching failed events.")
-	b.Want(b.Send("GET", replays+"queued", nil), 200, "Replay 1 queued event?", "stripe → billing")
+	b.Want(b.Send("GET", replays+"queued", nil), 200, "Retry 1 queued event now?", "stripe → billing")
 	b.Want(b.Send("GET", apitest.SourcePages, nil), 200, "2 destinations", `"Waiting">2<`)
 
 	b.Want(b.Send("GET", events+"?status=queued&type=charge.dispute.cr*", nil), 200, "chargeback.opened", "Ignore all", "toDestination=billing")

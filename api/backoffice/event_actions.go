@@ -67,15 +67,9 @@ func (v *visit) backTo(event string) string {
 	return localPath(cmp.Or(v.r.URL.Query().Get("next"), v.Path("events", event)))
 }
 
-// replayOf returns the request to replay all events that the page's query selects.
-func (v *visit) replayOf() types.EventReplay {
+// replayOf returns the request to replay a filter's events, as the page's query specifies.
+func (v *visit) replayOf(filter types.EventFilter) types.EventReplay {
 	query := v.r.URL.Query()
-	filter, _ := v.eventFilter(query)
-	// The parameter "older" removes the start of the time range. It is needed because a dead letter can be older than the
-	// longest time range that the page offers.
-	if query.Has("older") {
-		filter.From = ""
-	}
 	return types.EventReplay{
 		EventFilter:   filter,
 		Status:        query.Get("status"),
@@ -87,34 +81,47 @@ func (v *visit) replayOf() types.EventReplay {
 
 // askToReplay returns the page on which the visitor confirms a replay. The page says how many events would be replayed.
 func askToReplay(ctx context.Context, v *visit) (page, error) {
-	replay := v.replayOf()
+	l := eventList{query: v.r.URL.Query()}
+	status := l.query.Get("status")
+	if l.query.Get("toDestination") == "" {
+		status = cmp.Or(status, "delivery_failed") // as in the API
+	}
+	survey, err := v.survey(ctx, status)
+	if err != nil {
+		return nil, err
+	}
+	replay := v.replayOf(survey.filter)
 	replay.DryRun = true
 	found, err := v.api.ReplayEvents(ctx, replay)
 	if err != nil {
 		return nil, err
 	}
-	l := eventList{query: v.r.URL.Query()}
+
 	q := question{Back: v.Path("events") + l.with()}
-	if replay.ToDestination != "" {
+	switch {
+	case replay.ToDestination != "":
 		q.Title, q.Text, q.Verb = v.askReplayTo(found, &replay)
-		return q, nil
+		return survey.complete(v, q), nil
+	case status == "queued":
+		q.Title, q.Text, q.Verb = askRetry(found, l.routeName())
+	default:
+		q.Title, q.Text, q.Verb = askReplay(found, strings.ToLower(eventStates[status].Word), l.routeName())
 	}
-	kind := strings.ToLower(cmp.Or(eventStates[replay.Status].Word, "failed"))
-	if replay.Status == statusUnmatched {
-		kind = statusUnmatched
-	}
-	q.Title, q.Text, q.Verb = askReplay(found, kind, l.routeName())
 	if replay.Cursor != "" && q.Verb != "" {
 		q.Title = "Replay the remaining events?"
 		q.Verb = "Replay the remaining events"
 	}
-	return q, nil
+	return survey.complete(v, q), nil
 }
 
 // replayEvents replays all events that the query selects, and redirects to the list of events, which shows how many were
 // replayed. If replayEvents runs out of time, it asks the visitor whether to replay the remaining events.
 func replayEvents(ctx context.Context, v *visit) (page, error) {
-	done, err := v.replayPages(ctx, v.replayOf())
+	filter, err := v.confirmedFilter()
+	if err != nil {
+		return nil, err
+	}
+	done, err := v.replayPages(ctx, v.replayOf(filter))
 	if err != nil {
 		return nil, err
 	}

@@ -20,6 +20,7 @@ import (
 func (l *eventList) addChanges(v *visit) {
 	if n, err := strconv.ParseInt(l.query.Get("ignored"), 10, 64); err == nil {
 		l.Ignored = "Ignored " + count(n, "event", "events") + "."
+		l.Changed = l.withStatus("ignored")
 	}
 
 	if l.ID != "" || l.Rows == nil || !v.allows("webhooks:write") {
@@ -29,7 +30,7 @@ func (l *eventList) addChanges(v *visit) {
 	if status == "cached" || status == statusMismatch {
 		return
 	}
-	if status == "delivery_failed" || status == "queued" || status == "held" {
+	if isUndelivered(status) {
 		l.Ignore = v.Path("ignores") + l.with()
 	}
 	for _, name := range l.destinations {
@@ -73,7 +74,7 @@ func (v *visit) askReplayTo(found *types.ReplayedEvents, replay *types.EventRepl
 
 	if found.More {
 		dryRun := v.withTenant("syllecta events replay --dry-run")
-		return title, text + " There are too many to count here; " + dryRun + " counts all.", verb
+		return title, text + " To count the webhooks that it would receive, run " + dryRun + ".", verb
 	}
 	// With MissingOnly, the visitor asks only for the webhooks that the destination lacks. WithoutPayload also counts
 	// webhooks that the destination already has, so that number would mislead.
@@ -131,20 +132,24 @@ func (v *visit) replayPages(ctx context.Context, replay types.EventReplay) (*typ
 	return last, nil
 }
 
-// ignoreOf returns the request to ignore all events that the page's query selects. Every page has a time range by default,
-// so a time range alone does not show that the visitor has chosen these events. If the query has no other filter, ignoreOf
-// therefore returns a request that selects nothing.
-func (v *visit) ignoreOf() types.EventIgnore {
-	r := v.replayOf()
-	if r.Status == "" && r.EventFilter == (types.EventFilter{From: r.From}) {
+// ignoreOf returns the request to ignore a filter's events that have the status in the page's query. A list without a status
+// has a time range by default, so a time range alone does not show that the visitor has chosen these events. If the query
+// has no other filter, ignoreOf therefore returns a request that selects nothing.
+func (v *visit) ignoreOf(filter types.EventFilter) types.EventIgnore {
+	status := v.r.URL.Query().Get("status")
+	if status == "" && filter == (types.EventFilter{From: filter.From, To: filter.To}) {
 		return types.EventIgnore{}
 	}
-	return types.EventIgnore{EventFilter: r.EventFilter, Status: r.Status}
+	return types.EventIgnore{EventFilter: filter, Status: status}
 }
 
 // askToIgnoreAll says how many events would be ignored.
 func askToIgnoreAll(ctx context.Context, v *visit) (page, error) {
-	ignore := v.ignoreOf()
+	survey, err := v.survey(ctx, cmp.Or(v.r.URL.Query().Get("status"), anyUndelivered))
+	if err != nil {
+		return nil, err
+	}
+	ignore := v.ignoreOf(survey.filter)
 	ignore.DryRun = true
 	found, err := v.api.IgnoreEvents(ctx, ignore)
 	if err != nil {
@@ -163,12 +168,16 @@ func askToIgnoreAll(ctx context.Context, v *visit) (page, error) {
 	if found.More {
 		q.Text += " Only the newest matches are included. To ignore all of them, run " + v.withTenant("syllecta events ignore") + "."
 	}
-	return q, nil
+	return survey.complete(v, q), nil
 }
 
 // ignoreEvents ends the delivery of all events that the query selects, and redirects to the list, which shows their number.
 func ignoreEvents(ctx context.Context, v *visit) (page, error) {
-	done, err := v.api.IgnoreEvents(ctx, v.ignoreOf())
+	filter, err := v.confirmedFilter()
+	if err != nil {
+		return nil, err
+	}
+	done, err := v.api.IgnoreEvents(ctx, v.ignoreOf(filter))
 	if err != nil {
 		return nil, err
 	}

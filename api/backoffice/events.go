@@ -22,8 +22,6 @@ const (
 	statusMismatch = "payload_mismatch"
 	// statusUnmatched selects the events that no destination took.
 	statusUnmatched = "unmatched"
-	// anyTime is the label of a list without a time range.
-	anyTime = "Any time"
 )
 
 // eventsPage shows a list of events, an event, or both.
@@ -36,11 +34,16 @@ type eventsPage struct {
 
 // eventList is the list of events with its filters. The query of the page's URL holds all filters.
 type eventList struct {
-	query               url.Values
-	Says                string
-	Range, Source, Type pick
-	Destination         pick // has no choices unless addDestinationFilter finds the menu useful
-	Tabs                []choice
+	query  url.Values
+	window eventWindow
+	Says   string
+	// Covers says when the events were received, if the menu of ranges cannot say it.
+	Covers        string
+	Range, Source pick
+	Destination   pick // has no choices unless addDestinationFilter finds the menu useful
+	// Type, From and Until are the texts in the form of filters.
+	Type, From, Until string
+	Tabs              []choice
 	// Fresh is the notice that there are events newer than the rows shown. Newest links to the list that includes those
 	// events.
 	Fresh, Newest string
@@ -49,15 +52,16 @@ type eventList struct {
 	Empty         *noEvents
 	// ID is the start of an event id that the visitor searches for.
 	ID string
-	// Kept are the active filters, which the search forms send along as hidden fields. In these choices, Path holds the
+	// Kept are the active filters that have no field, and that the form sends along. In these choices, Path holds the
 	// filter's value instead of a link.
 	Kept []choice
 	// Replay links to the confirmation page for replaying all events of the tab. Its Path is "" if they cannot be replayed.
 	Replay choice
 	// Ignore links to the confirmation page for ignoring all events of the tab.
 	Ignore string
-	// Replayed and Ignored are the notices that say how many events the last action has changed.
-	Replayed, Ignored string
+	// Replayed and Ignored are the notices that say how many events the last action has changed. Changed links
+	// to a list that includes those events.
+	Replayed, Ignored, Changed string
 	// ReplayTo has a link for each name in the field `destinations`. The link leads to the confirmation page for replaying
 	// the events to that destination.
 	ReplayTo     []choice
@@ -119,31 +123,19 @@ var eventStates = map[string]state{
 	statusUnmatched:   {"idle", "skip", "Unmatched"},
 }
 
+// retryingState is the state of a queued event whose last attempt has failed.
+var retryingState = state{"warn", "again", "Retrying"}
+
 func stateOf(e *types.Event) state {
 	if e.Unmatched {
 		return eventStates[statusUnmatched]
 	}
+	lastAttemptFailed := e.LastAttempt != nil && e.LastAttempt.StatusCode/100 != 2
+	if e.Status == "queued" && lastAttemptFailed {
+		return retryingState
+	}
 	return eventStates[e.Status]
 }
-
-// eventRange is a time range of the list.
-type eventRange struct {
-	value, Label string
-	// The field `lasts` is the length of the range, and `bucket` is the time that one bar in the chart covers. `layout` is
-	// the format for a bar's time.
-	lasts, bucket time.Duration
-	layout        string
-}
-
-var eventRanges = []eventRange{
-	{"hour", "Last hour", time.Hour, 2 * time.Minute, "15:04"},
-	{"", "Last 24 hours", 24 * time.Hour, 30 * time.Minute, "15:04"},
-	{"week", "Last 7 days", 7 * 24 * time.Hour, 4 * time.Hour, "2 Jan"},
-	{"month", "Last 30 days", 30 * 24 * time.Hour, 24 * time.Hour, "2 Jan"},
-}
-
-// eventTypes are the families of types that all providers share.
-var eventTypes = []string{"payment.*", "order.*", "refund.*", "chargeback.*"}
 
 // events shows GET /v1/events. If the query names an event, the page shows its details next to the list.
 func events(ctx context.Context, v *visit) (page, error) {
@@ -151,7 +143,13 @@ func events(ctx context.Context, v *visit) (page, error) {
 	var err error
 	query := v.r.URL.Query()
 	if v.part() != "event" {
-		if p.List, err = v.eventList(ctx, query); err != nil {
+		p.List = &eventList{query: query, ID: trimKey(query.Get("id")), Zone: v.b.cfg.Now().In(v.Zone).Format("MST")}
+		if p.List.window, err = v.windowOf(query); err != nil {
+			v.Live = 0
+			p.List.addFilters(nil)
+			return v.formAgain(p, err)
+		}
+		if err = p.List.load(ctx, v); err != nil {
 			return nil, err
 		}
 	}
@@ -167,91 +165,81 @@ func event(ctx context.Context, v *visit) (page, error) {
 	return eventsPage{Event: e}, err
 }
 
-// eventList returns the list that a query selects.
-func (v *visit) eventList(ctx context.Context, query url.Values) (*eventList, error) {
+// load fills the list with the events that its query and its window select.
+func (l *eventList) load(ctx context.Context, v *visit) error {
 	rowsOnly := v.part() == "rows" // a poll for the rows skips the counts, which cost more reads than the rows
-	q, within := v.eventQuery(query, !rowsOnly)
-	l := &eventList{query: query, Zone: v.b.cfg.Now().In(v.Zone).Format("MST")}
-	found, fresh, err := v.findEvents(ctx, q, query.Get("first"))
+	found, fresh, err := v.findEvents(ctx, l.eventQuery(!rowsOnly), l.query.Get("first"))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if fresh > 0 {
 		l.Fresh = sayNewEvents(fresh)
-		l.Newest = l.with("event", query.Get("event"))
+		l.Newest = l.with("event", l.query.Get("event"))
 	}
 	l.addRows(v, found)
 	if rowsOnly {
-		return l, nil
+		return nil
 	}
 
-	l.ID = q.IDPrefix
-	l.addSummary(v, found, within)
+	counts, err := l.countTabs(ctx, v, found)
+	if err != nil {
+		return err
+	}
+	l.addSummary(v, found, &counts)
 	l.addReplay(v)
 
 	sources, err := v.api.Sources(ctx, types.SourceQuery{})
 	if client.CodeOf(err) == "forbidden" {
 		sources = nil // the list works without the menu of sources
 	} else if err != nil {
-		return nil, err
+		return err
 	}
-	l.addFilters(within, sources)
+	l.addFilters(sources)
 	l.addChanges(v)
 
 	if len(l.Rows) == 0 {
 		providers, err := v.api.Providers(ctx)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		l.Empty = l.whyEmpty(v, within, sources, providers)
+		l.Empty = l.whyEmpty(v, sources, providers)
 	}
-	return l, nil
+	return nil
 }
 
-// eventQuery returns the API query for a page's query, and the time range that the list covers.
-func (v *visit) eventQuery(query url.Values, withCounts bool) (types.EventQuery, eventRange) {
-	filter, within := v.eventFilter(query)
+// eventQuery returns the API query for the list.
+func (l *eventList) eventQuery(withCounts bool) types.EventQuery {
+	w := l.window
 	q := types.EventQuery{
-		EventFilter: filter,
-		Status:      query.Get("status"),
-		IDPrefix:    trimKey(query.Get("id")),
-		Cursor:      query.Get("cursor"),
+		EventFilter: w.filter(l.query),
+		Status:      l.query.Get("status"),
+		IDPrefix:    l.ID,
+		Cursor:      l.query.Get("cursor"),
 		Counts:      &withCounts,
 	}
-	switch {
-	case q.IDPrefix != "" || q.Status == statusMismatch:
-		// These two lists have no time range. A search by id must find an event of any age. The list of mismatches must
-		// agree with the count of mismatches that a source shows, and that count covers events of any age.
-		q.From = ""
-		within.Label = anyTime
-	case withCounts:
-		end := v.b.cfg.Now().Truncate(within.bucket).Add(within.bucket)
-		q.To = end.UTC().Format(time.RFC3339)
-		q.Buckets = int64(within.lasts/within.bucket) + 1
+	if hasChart := withCounts && w.lasts > 0; hasChart {
+		q.To = apiTime(w.from.Add(w.lasts + w.bucket))
+		q.Buckets = int64(w.lasts/w.bucket) + 1
 	}
-	return q, within
+	return q
 }
 
-// addSummary adds the headline, the tabs, the chart and the age of the history. It needs l.ID.
-func (l *eventList) addSummary(v *visit, found *types.EventPage, within eventRange) {
-	var total types.EventCounts
-	for _, c := range found.Counts {
-		total.Queued += c.Queued
-		total.Processed += c.Processed
-		total.DeliveryFailed += c.DeliveryFailed
-		total.Held += c.Held
-		total.Ignored += c.Ignored
-		total.Cached += cmp.Or(c.CachedWebhooks, c.Cached)
-	}
-	all := allOf(&total.StatusCounts)
-
+// addSummary adds the headline, the tabs, the chart and the age of the history.
+func (l *eventList) addSummary(v *visit, found *types.EventPage, counts *tabCounts) {
 	if since := found.HistorySince; !since.IsZero() {
 		l.History = since.In(v.Zone).Format("2 Jan 2006 15:04")
 	}
-	if found.Histogram != nil && all > 0 {
-		l.Chart = v.chartOf(found.Histogram, within, chartHeight)
+	if totalsOf(found.Histogram).all > 0 {
+		l.Chart = v.chartOf(found.Histogram, l.window.eventRange, chartHeight)
 	}
-	l.addTabs(&total)
+	l.addTabs(counts)
+
+	rangeOfAll := rangeOf(l.query, "")
+	if rangeOfAll == typedRange {
+		l.Covers = "Received " + l.window.describe(v.Zone) + "."
+	} else if rangeOfAll != rangeOf(l.query, "queued") {
+		l.Covers = "Queued, Held and Failed include events of any age. The other tabs cover 24 hours."
+	}
 
 	switch l.query.Get("status") {
 	case statusMismatch:
@@ -259,29 +247,11 @@ func (l *eventList) addSummary(v *visit, found *types.EventPage, within eventRan
 	case statusUnmatched:
 		l.Says = "These events match no destination."
 	default:
-		l.Says = cmp.Or(sayUndelivered(&total.StatusCounts), sayEvents(total.DeliveryFailed, all, within.Label))
+		l.Says = counts.headline(rangeOfAll)
 	}
 	if l.ID != "" && found.Note != "" {
 		l.Says += " Note: " + found.Note + "."
 	}
-}
-
-// eventFilter returns the API filter for a page's query, and the selected time range. The filter does not include the
-// status.
-func (v *visit) eventFilter(query url.Values) (types.EventFilter, eventRange) {
-	within := eventRanges[1]
-	if i := slices.IndexFunc(eventRanges, func(r eventRange) bool { return r.value == query.Get("last") }); i >= 0 {
-		within = eventRanges[i]
-	}
-	from := v.b.cfg.Now().Truncate(within.bucket).Add(-within.lasts) // aligned with the start of a bar
-	filter := types.EventFilter{
-		Provider:    query.Get("provider"),
-		Source:      query.Get("source"),
-		Destination: query.Get("destination"),
-		Type:        query.Get("type"),
-		From:        from.UTC().Format(time.RFC3339),
-	}
-	return filter, within
 }
 
 // findEvents returns a page of events. For a poll, the parameter `first` is the id of the newest event that the visitor
@@ -365,7 +335,8 @@ func (v *visit) eventRow(e *types.Event) eventRow {
 // begins with the newest events again.
 func (l *eventList) with(changes ...string) string {
 	q := make(url.Values)
-	for _, name := range []string{"last", "status", "provider", "source", "destination", "type", "id"} {
+	q.Set("last", chosenRange(l.query))
+	for _, name := range []string{"from", "to", "status", "provider", "source", "destination", "type", "id"} {
 		q.Set(name, l.query.Get(name))
 	}
 	for i := 0; i < len(changes); i += 2 {
@@ -379,44 +350,35 @@ func (l *eventList) with(changes ...string) string {
 	return "?" + q.Encode()
 }
 
-// addTabs adds a tab for each status.
-func (l *eventList) addTabs(n *types.EventCounts) {
-	status := l.query.Get("status")
-	for _, tab := range []struct {
-		status, name string
-		events       int64
-	}{
-		{"", "All", allOf(&n.StatusCounts)},
-		{"processed", "Delivered", n.Processed},
-		{"queued", "Queued", n.Queued},
-		{"held", "Held", n.Held},
-		{"delivery_failed", "Failed", n.DeliveryFailed},
-		{"ignored", "Ignored", n.Ignored},
-		{"cached", "Duplicates", n.Cached},
-	} {
-		l.Tabs = append(l.Tabs, choice{tab.name, words.Number(tab.events), l.with("status", tab.status), status == tab.status})
-	}
+// withRange returns the list's query string with a range from the menu.
+func (l *eventList) withRange(r eventRange) string {
+	return l.with("last", r.value, "from", "", "to", "")
+}
 
-	switch status {
-	case statusMismatch:
-		l.Tabs = append(l.Tabs, choice{Name: "Different payload", Path: l.with(), Current: true})
-	case statusUnmatched:
-		l.Tabs = append(l.Tabs, choice{Name: "Unmatched", Path: l.with(), Current: true})
-	}
+// withStatus returns the list's query string with another status. Unlike a tab, it keeps the present tab's default range.
+func (l *eventList) withStatus(status string) string {
+	return l.with("status", status, "last", l.window.value)
 }
 
 // addReplay adds the link that replays all events of the open tab. After a replay, it also adds a notice with the number
 // of events. Call it after addRows and addTabs.
 func (l *eventList) addReplay(v *visit) {
+	label := "Replay all "
+	sayDone := sayReplayed
+	if l.query.Get("status") == "queued" {
+		label = "Retry all "
+		sayDone = sayRetried
+	}
 	if l.hasReplayableTab() && l.ID == "" && v.allows("webhooks:write") {
 		for _, tab := range l.Tabs {
 			if tab.Current && tab.Count != "0" {
-				l.Replay = choice{Name: strings.TrimSpace("Replay all " + tab.Count), Path: v.Path("replays") + l.with()}
+				l.Replay = choice{Name: strings.TrimSpace(label + tab.Count), Path: v.Path("replays") + l.with()}
 			}
 		}
 	}
 	if n, err := strconv.ParseInt(l.query.Get("replayed"), 10, 64); err == nil {
-		l.Replayed = sayReplayed(n)
+		l.Replayed = sayDone(n)
+		l.Changed = l.withStatus("")
 		l.Stopped = l.query.Has("stopped")
 	}
 }
@@ -424,7 +386,7 @@ func (l *eventList) addReplay(v *visit) {
 // hasReplayableTab reports whether the open tab is one whose events can be replayed all at once.
 func (l *eventList) hasReplayableTab() bool {
 	switch l.query.Get("status") {
-	case "delivery_failed", "held", "ignored":
+	case "delivery_failed", "queued", "held", "ignored":
 		return true
 	case statusUnmatched:
 		return l.Rows != nil // this tab has no count that would show whether it is empty
@@ -433,24 +395,21 @@ func (l *eventList) hasReplayableTab() bool {
 	}
 }
 
-// addFilters adds the menus. sources is nil if the visitor may not see them.
-func (l *eventList) addFilters(within eventRange, sources *types.SourceList) {
-	l.Range = pick{Name: "Time", Chosen: within.Label}
+// addFilters adds the menus and the form. sources is nil if the visitor may not see them.
+func (l *eventList) addFilters(sources *types.SourceList) {
+	l.Range = pick{Name: "Time", Chosen: l.window.Label}
 	for _, r := range eventRanges {
-		l.Range.Choices = append(l.Range.Choices, choice{Name: r.Label, Path: l.with("last", r.value), Current: r == within})
+		l.Range.Choices = append(l.Range.Choices, choice{Name: r.Label, Path: l.withRange(r), Current: r == l.window.eventRange})
 	}
-	for _, name := range []string{"last", "status", "provider", "source", "destination", "type"} {
+	for _, name := range []string{"last", "status", "provider", "source", "destination"} {
 		if value := l.query.Get(name); value != "" {
 			l.Kept = append(l.Kept, choice{Name: name, Path: value})
 		}
 	}
 
-	kind := l.query.Get("type")
-	l.Type = pick{Name: "Type", Chosen: cmp.Or(kind, "any")}
-	l.Type.Choices = []choice{{Name: "any", Path: l.with("type", ""), Current: kind == ""}}
-	for _, t := range eventTypes {
-		l.Type.Choices = append(l.Type.Choices, choice{Name: t, Path: l.with("type", t), Current: kind == t})
-	}
+	l.Type = l.query.Get("type")
+	l.From = l.query.Get("from")
+	l.Until = l.query.Get("to")
 
 	if sources == nil {
 		l.addDestinationFilter(nil)
@@ -503,7 +462,7 @@ func sourceName(provider, name string) string {
 }
 
 // whyEmpty says why the list has no rows. sources is nil if the visitor may not see them.
-func (l *eventList) whyEmpty(v *visit, within eventRange, sources *types.SourceList, providers *types.ProviderList) *noEvents {
+func (l *eventList) whyEmpty(v *visit, sources *types.SourceList, providers *types.ProviderList) *noEvents {
 	if sources != nil && len(sources.Sources) == 0 {
 		return &noEvents{
 			Text: "No webhook sources yet. A source verifies webhooks, drops duplicates and delivers the rest to your service.",
@@ -522,7 +481,7 @@ func (l *eventList) whyEmpty(v *visit, within eventRange, sources *types.SourceL
 
 	status := eventStates[l.query.Get("status")].Word
 	kind := l.query.Get("type")
-	e := &noEvents{Text: sayNoEvents(status, l.routeName(), kind, within.Label), Ways: l.widerLists(within)}
+	e := &noEvents{Text: sayNoEvents(status, l.routeName(), kind, l.window.Label), Ways: l.widerLists()}
 	if sources == nil || status != "" || kind != "" {
 		return e
 	}
@@ -535,9 +494,11 @@ func (l *eventList) whyEmpty(v *visit, within eventRange, sources *types.SourceL
 }
 
 // widerLists returns links that each remove one active filter, or widen the time range.
-func (l *eventList) widerLists(within eventRange) (links []choice) {
+func (l *eventList) widerLists() (links []choice) {
+	if l.query.Get("status") != "" {
+		links = append(links, choice{Name: "Any status", Path: l.withStatus("")})
+	}
 	for _, filter := range []struct{ name, text string }{
-		{"status", "Any status"},
 		{"type", "Any type"},
 		{"destination", "Any destination"},
 	} {
@@ -548,8 +509,8 @@ func (l *eventList) widerLists(within eventRange) (links []choice) {
 	if l.sourceName() != "" {
 		links = append(links, choice{Name: "Any source", Path: l.with("provider", "", "source", "")})
 	}
-	if longest := eventRanges[len(eventRanges)-1]; within != longest && within.Label != anyTime {
-		links = append(links, choice{Name: longest.Label, Path: l.with("last", longest.value)})
+	if l.window.eventRange != allTime {
+		links = append(links, choice{Name: anyTime, Path: l.withRange(allTime)})
 	}
 	return links
 }

@@ -74,6 +74,8 @@ type openSource struct {
 	ReplaysAll bool
 	// PausedUntil and PauseCause are "" unless the destination is paused.
 	PausedUntil, PauseCause string
+	// StuckLinks lead to its events that keep failing.
+	StuckLinks []choice
 	// Recent are its latest events.
 	Recent []eventRow
 	// filter selects its events.
@@ -173,7 +175,7 @@ func (v *visit) sourceRow(s *types.Source, height int) sourceRow {
 	row.Processed = total.delivered
 	if total.all > 0 {
 		row.Delivered = sayDelivered(total.delivered, total.all)
-		row.Chart = v.chartOf(histogramToDraw(s), eventRanges[1], height)
+		row.Chart = v.chartOf(histogramToDraw(s), lastDay, height)
 		row.Chart.Label = count(total.all, "event", "events") + " in 24 hours, " + words.Number(total.delivered) + " delivered"
 	}
 
@@ -216,32 +218,25 @@ func histogramToDraw(s *types.Source) *types.EventHistogram {
 	return &h
 }
 
-// stuckState is the state of a source that delivers some events while others are stuck.
-var stuckState = state{"warn", "wait", "Partly stuck"}
-
-// stuckEvents counts the queued events of those destinations of a source whose events all wait for a later attempt.
-func (v *visit) stuckEvents(s *types.Source) (events int64) {
-	deliveries := []types.SourceDelivery{s.Delivery}
-	if len(s.Destinations) > 0 {
-		deliveries = nil
+// noteDeadLetters counts a source's dead letters of any age, as its page does. It returns "" if there are none.
+func noteDeadLetters(s *types.Source) string {
+	var failed int64
+	if len(s.Destinations) == 0 {
+		failed = s.Delivery.Failed
 	}
-	for _, d := range s.Destinations {
-		if d.Enabled {
-			deliveries = append(deliveries, d.Delivery)
-		}
+	for i := range s.Destinations {
+		failed += s.Destinations[i].Delivery.Failed
 	}
-	for _, d := range deliveries {
-		if d.NextAttemptAt.Sub(v.b.cfg.Now()) > time.Second { // the clocks of two nodes differ a little
-			events += d.Queued
-		}
+	if failed == 0 {
+		return ""
 	}
-	return events
+	return words.Number(failed) + " failed"
 }
 
 // sourceState returns the fields State, Says and Note of a sourceRow. If a source has several problems, the first matching
 // case of the switch wins.
 func (v *visit) sourceState(s *types.Source) (_ state, says, note string) {
-	failing := failingDestinations(s)
+	failing := slices.DeleteFunc(failingDestinations(s), func(d types.Destination) bool { return !v.isFailing(&d.Delivery) })
 	off := s.DisabledDestinations()
 	total := totalsOf(s.Histogram)
 	stuck := v.stuckEvents(s)
@@ -281,7 +276,7 @@ func (v *visit) sourceState(s *types.Source) (_ state, says, note string) {
 	case s.CallbackURL == listenerURL && len(s.Destinations) == 0 && !s.Delivery.ListenerConnected:
 		return state{"warn", "warn", "No listener"}, "No listener is connected, so nothing is delivered.", ""
 
-	case s.Delivery.LastFailure != nil:
+	case v.isFailing(&s.Delivery):
 		failingFor := types.Roughly(max(0, v.b.cfg.Now().Sub(s.Delivery.FailingSince.Time)))
 		note = sayResponse(s.Delivery.LastFailure) + " for " + failingFor
 		return state{"bad", "no", "Failing"}, "Nothing delivered for " + failingFor + ".", note
@@ -291,17 +286,14 @@ func (v *visit) sourceState(s *types.Source) (_ state, says, note string) {
 		return state{"bad", "no", "Failing"}, "Nothing delivered in 24 hours.", "nothing delivered in 24 hours"
 
 	case stuck > 0:
-		return stuckState, sayStuck(stuck), count(stuck, "event waiting", "events waiting")
+		return stuckState, sayStuck(stuck), count(stuck, "event stuck", "events stuck")
 
 	case total.all == 0:
-		return state{"idle", "wait", "Ready"}, "No events in the last 24 hours.", ""
+		return state{"idle", "wait", "Ready"}, "No events in the last 24 hours.", noteDeadLetters(s)
 
 	default:
 		says = words.Number(total.delivered) + " of " + words.Number(total.all) + " delivered in 24 hours."
-		if total.failed > 0 {
-			note = words.Number(total.failed) + " failed"
-		}
-		return state{"ok", "ok", "Delivering"}, says, note
+		return state{"ok", "ok", "Delivering"}, says, noteDeadLetters(s)
 	}
 }
 
@@ -375,7 +367,7 @@ func (v *visit) openSource(s *types.Source, providers *types.ProviderList) *open
 		o.Since = v.clock(s.Intake.Refusing.FirstAt)
 	case !s.Enabled:
 		o.Since = v.clock(s.DisabledAt)
-	case s.Delivery.LastFailure != nil:
+	case v.isFailing(&s.Delivery):
 		o.Since = v.clock(s.Delivery.FailingSince)
 	}
 

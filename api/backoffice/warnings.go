@@ -24,6 +24,8 @@ type warningRow struct {
 	Subject, Rest, Aside string
 	// Path is the page with the details, and menu is that page's name in the navigation.
 	Path, menu string
+	// Links replace Path in the list "Needs attention", if there are any.
+	Links []choice
 	// The navigation's link to that page has a badge with a number. badgeCount is what this warning adds to the number, and
 	// badgeKind is a word for the counted items, such as "failed".
 	badgeCount int64
@@ -121,13 +123,21 @@ func (v *visit) warningRow(w types.Warning) warningRow {
 		}
 	case "deliveries_late":
 		r.State = state{"warn", "wait", "Late"}
+	case "events_stuck":
+		r.State = state{"warn", "wait", "Stuck"}
+		r.Aside = "oldest " + age
+		provider, source, _ := strings.Cut(w.Target, "/")
+		r.Links = v.stuckLinks(types.EventFilter{Provider: provider, Source: source, Destination: w.Destination}, w.Stuck)
 	case "events_failed":
 		r.State.Word = "Failed"
-		r.linkTo("Events", v.Path("events")+"?last=month&status=delivery_failed")
+		if !w.Since.IsZero() {
+			r.Aside = "for " + age // since the last attempt, so the event itself is days older
+		}
+		r.linkTo("Events", v.Path("events")+"?status=delivery_failed")
 		r.setBadge(w.Count, "failed")
 	case "events_held":
 		r.State = state{"warn", "hold", "Held"}
-		r.linkTo("Events", v.Path("events")+"?last=month&status=held")
+		r.linkTo("Events", v.Path("events")+"?status=held")
 		r.setBadge(w.Count, "held")
 	case "locks_lapsed":
 		r.State = state{"warn", "hold", "Lapsed"}
@@ -249,15 +259,20 @@ type nodeSquares struct {
 // withBadge adds a badge to a link of the navigation. The badge says how many items on the linked page need attention. The
 // link to the cluster page shows the health of the nodes.
 func (v *visit) withBadge(item menuItem) menuItem {
+	var counted []string // the paths of the lists that the badge counts
 	for _, w := range v.Warnings() {
 		if w.menu != item.Name || w.badgeCount <= 0 {
 			continue
 		}
+		counted = append(counted, w.Path)
 		item.Count += w.badgeCount
 		item.Kind = cmp.Or(item.Kind, w.badgeKind)
 		if item.Kind != w.badgeKind { // the badge counts several kinds
 			item.Kind = "to check"
 		}
+	}
+	if item.Name == "Events" && len(counted) == 1 { // the first tab may not reach back to these events
+		item.Path = counted[0]
 	}
 	if item.Name == "Sources" {
 		item.Count = v.failingSources

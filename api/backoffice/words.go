@@ -563,12 +563,33 @@ func askReplay(found *types.ReplayedEvents, status, source string) (title, text,
 	if found.More {
 		title = "Replay all these " + status + " events?"
 		events = "all these events"
-		text += " There are too many to count here."
 	}
 	if found.PassedOver > 0 {
 		text += " Skipped: " + count(found.PassedOver, "event", "events") + ", because " + why + "."
 	}
 	return title, text, "Replay " + events
+}
+
+// askRetry is like askReplay, but for queued events.
+func askRetry(found *types.ReplayedEvents, source string) (title, text, verb string) {
+	text = "Events from " + cmp.Or(source, "all sources") + " are attempted immediately, even if their destination is paused."
+	switch {
+	case found.More:
+		return "Retry all these queued events now?", text, "Retry all these events"
+	case found.Matched == 0:
+		return "Nothing to retry", "There are no matching queued events.", ""
+	default:
+		title = "Retry " + count(found.Matched, "queued event", "queued events") + " now?"
+		return title, text, "Retry " + count(found.Matched, "event", "events")
+	}
+}
+
+// sayRetried is the notice after a retry of n queued events. The API does not count events that were due anyway.
+func sayRetried(n int64) string {
+	if n == 0 {
+		return "These events were already due."
+	}
+	return "Started a retry of " + count(n, "event", "events") + "."
 }
 
 // sayReplayed is the notice after a replay of n events.

@@ -1,0 +1,96 @@
+package backoffice
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/words"
+)
+
+// tabCounts are the counts for the tabs of a list. Each tab counts the list that it links to, and by default the tabs of
+// undelivered events have a longer time range than the others.
+type tabCounts struct{ undelivered, others types.EventCounts }
+
+// countTabs returns the counts for the tabs. found is the open tab's response, whose counts serve all tabs with its range.
+func (l *eventList) countTabs(ctx context.Context, v *visit, found *types.EventPage) (n tabCounts, err error) {
+	countFor := func(status string) (types.EventCounts, error) {
+		r := rangeOf(l.query, status)
+		if r == l.window.eventRange {
+			return sumOfProviders(found), nil
+		}
+		other, err := v.api.Events(ctx, types.EventQuery{EventFilter: v.windowFor(r).filter(l.query), Limit: 1})
+		if err != nil {
+			return types.EventCounts{}, err
+		}
+		return sumOfProviders(other), nil
+	}
+	if n.undelivered, err = countFor("queued"); err != nil {
+		return n, err
+	}
+	n.others, err = countFor("")
+	return n, err
+}
+
+func sumOfProviders(found *types.EventPage) (total types.EventCounts) {
+	for _, c := range found.Counts {
+		total.Queued += c.Queued
+		total.Processed += c.Processed
+		total.DeliveryFailed += c.DeliveryFailed
+		total.Held += c.Held
+		total.Ignored += c.Ignored
+		total.Cached += cmp.Or(c.CachedWebhooks, c.Cached)
+	}
+	return total
+}
+
+// undeliveredOf returns the number of events for whose status isUndelivered is true.
+func undeliveredOf(n *types.StatusCounts) int64 { return n.Queued + n.Held + n.DeliveryFailed }
+
+// headline sums up the tabs. within is the time range of the tab All.
+func (n *tabCounts) headline(within eventRange) string {
+	all := &n.others.StatusCounts
+	undelivered := &n.undelivered.StatusCounts
+	if undeliveredOf(undelivered) <= undeliveredOf(all) {
+		return cmp.Or(sayUndelivered(all), sayEvents(all.DeliveryFailed, allOf(all), within.Label))
+	}
+
+	// Some undelivered events are too old for the tab All, so "3 of 55" would be wrong.
+	waiting := undelivered.Queued + undelivered.Held
+	sayFailed := count(undelivered.DeliveryFailed, "event", "events") + " failed."
+	sayWaiting := count(waiting, "event is", "events are") + " waiting for delivery."
+	switch {
+	case waiting == 0:
+		return sayFailed
+	case undelivered.DeliveryFailed == 0:
+		return sayWaiting
+	default:
+		return sayFailed + " " + sayWaiting
+	}
+}
+
+// addTabs adds a tab for each status.
+func (l *eventList) addTabs(n *tabCounts) {
+	status := l.query.Get("status")
+	for _, tab := range []struct {
+		status, name string
+		events       int64
+	}{
+		{"", "All", allOf(&n.others.StatusCounts)},
+		{"processed", "Delivered", n.others.Processed},
+		{"queued", "Queued", n.undelivered.Queued},
+		{"held", "Held", n.undelivered.Held},
+		{"delivery_failed", "Failed", n.undelivered.DeliveryFailed},
+		{"ignored", "Ignored", n.others.Ignored},
+		{"cached", "Duplicates", n.others.Cached},
+	} {
+		l.Tabs = append(l.Tabs, choice{tab.name, words.Number(tab.events), l.with("status", tab.status), status == tab.status})
+	}
+
+	switch status {
+	case statusMismatch:
+		l.Tabs = append(l.Tabs, choice{Name: "Different payload", Path: l.with(), Current: true})
+	case statusUnmatched:
+		l.Tabs = append(l.Tabs, choice{Name: "Unmatched", Path: l.with(), Current: true})
+	}
+}
