@@ -49,7 +49,13 @@ type dev struct {
 
 func startDev(t *testing.T) *dev {
 	t.Helper()
-	cmd := exec.Command(binary(), "dev", "--json", "--raft-multiplier=3", fmt.Sprint("--port=", testcluster.FreeBlock(t)))
+	return startDevWith(t, exec.Command(binary(), "dev"))
+}
+
+// startDevWith runs a command `syllecta dev`, and waits until its cluster is ready.
+func startDevWith(t *testing.T, cmd *exec.Cmd) *dev {
+	t.Helper()
+	cmd.Args = append(cmd.Args, "--json", "--raft-multiplier=3", fmt.Sprint("--port=", testcluster.FreeBlock(t)))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	stdout := must(cmd.StdoutPipe())
@@ -62,10 +68,12 @@ func startDev(t *testing.T) *dev {
 		t.Fatalf("dev does not start: %v: %s", err, &stderr)
 	}
 	go io.Copy(io.Discard, stdout)
+	var urls []string
 	for i, n := range d.Nodes { // the cookie is for the host of dev's link
 		d.Nodes[i].URL = strings.Replace(n.URL, "127.0.0.1", "localhost", 1)
+		urls = append(urls, d.Nodes[i].URL)
 	}
-	servers := client.WithServers(d.Nodes[0].URL, d.Nodes[1].URL, d.Nodes[2].URL)
+	servers := client.WithServers(urls...)
 	d.adminToken = strings.TrimSpace(string(must(os.ReadFile(d.AdminTokenFile))))
 	d.admin = must(client.New(servers, client.WithAdminToken(d.adminToken)))
 	d.demo = must(client.New(servers, client.WithAPIKey(d.APIKey)))

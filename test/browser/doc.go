@@ -7,7 +7,7 @@
 //
 // This command replaces the screenshots of the manual:
 //
-//	go -C test/browser test -run TestScreenshots -screenshots="$PWD"
+//	go -C test/browser test -run 'TestScreenshots|LastNight' -screenshots="$PWD"
 //
 // The tests skip if Chromium is not on the PATH.
 package browser

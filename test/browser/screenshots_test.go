@@ -51,13 +51,19 @@ func TestScreenshots(t *testing.T) {
 		for _, text := range shot.shows {
 			b.see(text)
 		}
-		picture := b.capture(shot)
-		if *checkout == "" {
-			continue
-		}
-		if err := os.WriteFile(filepath.Join(*checkout, shot.file), picture, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		b.publish(shot)
+	}
+}
+
+// publish takes a screenshot of the open page. With -screenshots, it replaces the picture in the manual.
+func (b *tab) publish(shot screenshot) {
+	b.t.Helper()
+	picture := b.capture(shot)
+	if *checkout == "" {
+		return
+	}
+	if err := os.WriteFile(filepath.Join(*checkout, shot.file), picture, 0o644); err != nil {
+		b.t.Fatal(err)
 	}
 }
 

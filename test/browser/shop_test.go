@@ -175,8 +175,11 @@ func stripeEvent(eventType, idPrefix, customer string) string {
 }
 
 // send signs a webhook as Stripe does, and posts it to the source.
-func (s *shop) send(body string) {
-	now := time.Now().Unix()
+func (s *shop) send(body string) { s.sendAt(time.Now(), body) }
+
+// sendAt is like send, for a cluster whose clock shows another time.
+func (s *shop) sendAt(at time.Time, body string) {
+	now := at.Unix()
 	mac := hmac.New(sha256.New, []byte(stripeSecret))
 	fmt.Fprintf(mac, "%d.%s", now, body)
 
