@@ -363,7 +363,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Some events of {{ $labels.job }} keep failing at their destination. Run syllecta doctor to see which."
-          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#some-events-keep-failing
 
       - alert: SyllectaEventsFailed
         expr: max by (job) (syllecta_warnings{code="events_failed"}) > 0

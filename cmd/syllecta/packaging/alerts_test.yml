@@ -470,11 +470,11 @@ tests:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
               summary: Some events of bad keep failing at their destination. Run syllecta doctor to see which.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#some-events-keep-failing
           - exp_labels: {severity: ticket, job: quiet}
             exp_annotations:
               summary: Some events of quiet keep failing at their destination. Run syllecta doctor to see which.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#some-events-keep-failing
       - {alertname: SyllectaEventsStuck, eval_time: 33m, exp_alerts: []}
 
   - name: EventsFailed
