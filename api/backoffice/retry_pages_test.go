@@ -240,7 +240,9 @@ func TestStuckEventsAreShownWhileOthersAreDue(t *testing.T) {
 	failure := fsm.Attempt{StartedAtMs: h.Node.NowMs, StatusCode: 500}
 	state := delivery.DestinationState{
 		Breaker: "closed", FailingSinceMs: h.Node.NowMs, LastFailure: failure,
-		Stuck: delivery.StuckEvents{Count: 3, SinceMs: example.ReceivedAtMs, Event: example.ID, Type: "order.paid", LastFailure: failure},
+		Stuck: delivery.StuckEvents{
+			Count: 3, SinceMs: example.ReceivedAtMs, NewestMs: h.Node.NowMs, Event: example.ID, Type: "order.paid", LastFailure: failure,
+		},
 	}
 	h.Server.Gateway.Destination = func(s *fsm.Source) delivery.DestinationState {
 		if s.ID != example.Source {
