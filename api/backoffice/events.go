@@ -241,11 +241,13 @@ func (l *eventList) addSummary(v *visit, found *types.EventPage, counts *tabCoun
 		l.Covers = "Queued, Held and Failed include events of any age. The other tabs cover 24 hours."
 	}
 
-	switch l.query.Get("status") {
-	case statusMismatch:
+	switch status := l.query.Get("status"); {
+	case status == statusMismatch:
 		l.Says = "These arrived again with a different payload. The first payload is used."
-	case statusUnmatched:
+	case status == statusUnmatched:
 		l.Says = "These events match no destination."
+	case status == "cached" && counts.others.Cached > 0: // like the Overview, this tab counts duplicates instead of rows
+		l.Says = count(counts.others.Cached, "duplicate", "duplicates") + " stopped. The list shows the original events."
 	default:
 		l.Says = counts.headline(rangeOfAll)
 	}

@@ -273,3 +273,67 @@ func TestStuckEventsAreShownWhileOthersAreDue(t *testing.T) {
 	h.Node.Advance(time.Minute)
 	wantText(h.b, apitest.SourcePages, "The only source is failing.", "!Partly stuck")
 }
+
+func TestBadgeCountsOneListIfEventsAreFailedAndHeld(t *testing.T) {
+	t.Parallel()
+	h := newHistory(t)
+	h.b.Submit(stripePage+"/off", "", 200)
+	h.wantRows(h.link(apitest.DemoPage, "Events 2 failed"), "2")
+
+	ignore := h.link(eventsPage+"?status=delivery_failed", "Ignore all")
+	h.b.Submit(ignore, h.formOf(ignore), 200, "Ignored 2 events.")
+	h.wantRows(h.link(apitest.DemoPage, "Events 4 held"), "4")
+}
+
+func TestDuplicatesTabSaysWhatItCounts(t *testing.T) {
+	t.Parallel()
+	h := newHistory(t)
+	for range 4 {
+		h.Node.Accept(h.Node.Directory().Sources(1)[0], "resent", "order.paid")
+	}
+	h.wantRows(eventsPage+"?status=cached", "1")
+	wantText(h.b, eventsPage+"?status=cached", "Duplicates 3", "3 duplicates stopped. The list shows the original events.")
+	wantText(h.b, eventsPage+"?status=cached&type=other", "!The list shows")
+}
+
+// A question from release 0.11.0 has counted the last 24 hours, and posts no times.
+func TestQuestionOfAnOlderNodeKeepsItsRange(t *testing.T) {
+	t.Parallel()
+	h := newHistory(t)
+	h.b.Submit(apitest.DemoPage+"/ignores?status=queued", "", 200, "Ignored 2 events.")
+	h.Node.Advance(time.Second)
+	h.b.Submit(apitest.DemoPage+"/ignores?status=queued&last=week", "", 200, "Ignored 1 event.")
+}
+
+func TestQuietDestinationWithStuckEventsIsNotFailing(t *testing.T) {
+	t.Parallel()
+	g, b := withDestinations(t)
+	h := &history{Gateway: g, b: b}
+	h.add("order.paid", fsm.DeliveryRetry)
+	bad := h.Events()[0]
+	h.Node.Advance(time.Second)
+	h.add("user.created", fsm.DeliverySucceeded)
+	failure := fsm.Attempt{StartedAtMs: h.Node.NowMs, StatusCode: 500}
+	stuck := delivery.StuckEvents{Count: 1, SinceMs: bad.ReceivedAtMs, NewestMs: bad.ReceivedAtMs, Event: bad.ID, LastFailure: failure}
+	h.Server.Gateway.Destination = func(s *fsm.Source) delivery.DestinationState {
+		if s.ID != bad.Source {
+			return delivery.DestinationState{Breaker: "closed"}
+		}
+		return delivery.DestinationState{Breaker: "open", FailingSinceMs: failure.StartedAtMs, LastFailure: failure, Stuck: stuck}
+	}
+	h.Node.Advance(10 * time.Minute)
+	check := func() {
+		t.Helper()
+		wantText(b, apitest.DemoPage, "1 event that keeps failing", "!1 failing")
+		for _, page := range []string{apitest.SourcePages, stripePage, stripePage + "/destinations/default"} {
+			wantText(b, page, "Partly stuck", "!Failing", "!1 failing")
+		}
+	}
+	check()
+	addBilling(t, g)
+	check()
+
+	h.add("user.created", fsm.DeliveryRetry)
+	wantText(b, apitest.DemoPage, "has delivered nothing", "Sources 1 failing")
+	wantText(b, apitest.SourcePages, "The only source is failing.", "!Partly stuck")
+}

@@ -1,6 +1,7 @@
 package backoffice
 
 import (
+	"slices"
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
@@ -43,8 +44,17 @@ func (v *visit) isFailing(d *types.SourceDelivery) bool {
 	if d.LastFailure == nil {
 		return false
 	}
-	isOutage := d.Breaker != "closed" || v.b.cfg.Now().Sub(d.FailingSince.Time) >= outageAfter
-	return d.Stuck == nil || isOutage
+	if d.Stuck == nil {
+		return true
+	}
+	looksDown := d.Breaker != "closed" || v.b.cfg.Now().Sub(d.FailingSince.Time) >= outageAfter
+	return looksDown && !v.warnsOfStuck(d.Stuck)
+}
+
+// warnsOfStuck reports whether the warning events_stuck is about these events, which means that their destination works. Only
+// the warnings can tell an outage from a quiet destination that has nothing else to deliver.
+func (v *visit) warnsOfStuck(stuck *types.StuckEvents) bool {
+	return slices.ContainsFunc(v.Warnings(), func(w warningRow) bool { return w.Stuck != nil && w.Stuck.EventID == stuck.EventID })
 }
 
 // stuckLinks returns links to the stuck events of the destination that a filter selects, if the visitor may read events. The

@@ -69,7 +69,7 @@ func (v *visit) Warnings() []warningRow {
 		defer cancel()
 	}
 	add(api.Warnings(ctx))
-	v.countFailingSources(ctx, api)
+	v.countFailingSources(ctx, api) // reads the warnings that were just cached
 	slices.SortStableFunc(v.warnings, func(a, b warningRow) int { return cmp.Compare(a.Severity, b.Severity) })
 	return v.warnings
 }
@@ -259,20 +259,19 @@ type nodeSquares struct {
 // withBadge adds a badge to a link of the navigation. The badge says how many items on the linked page need attention. The
 // link to the cluster page shows the health of the nodes.
 func (v *visit) withBadge(item menuItem) menuItem {
-	var counted []string // the paths of the lists that the badge counts
 	for _, w := range v.Warnings() {
 		if w.menu != item.Name || w.badgeCount <= 0 {
 			continue
 		}
-		counted = append(counted, w.Path)
 		item.Count += w.badgeCount
 		item.Kind = cmp.Or(item.Kind, w.badgeKind)
 		if item.Kind != w.badgeKind { // the badge counts several kinds
 			item.Kind = "to check"
 		}
-	}
-	if item.Name == "Events" && len(counted) == 1 { // the first tab may not reach back to these events
-		item.Path = counted[0]
+		if item.Name == "Events" { // no tab lists both failed and held events, so the badge counts and opens the worse ones
+			item.Path = w.Path
+			break
+		}
 	}
 	if item.Name == "Sources" {
 		item.Count = v.failingSources
