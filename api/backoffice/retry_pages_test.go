@@ -321,10 +321,11 @@ func TestQuietDestinationWithStuckEventsIsNotFailing(t *testing.T) {
 		}
 		return delivery.DestinationState{Breaker: "open", FailingSinceMs: failure.StartedAtMs, LastFailure: failure, Stuck: stuck}
 	}
+	b.Submit(eventsPage+"/"+bad.ID.String()+"/replay", "", 200) // the event is now due, and waits for the breaker
 	h.Node.Advance(10 * time.Minute)
 	check := func() {
 		t.Helper()
-		wantText(b, apitest.DemoPage, "1 event that keeps failing", "!1 failing")
+		wantText(b, apitest.DemoPage, "1 event that keeps failing", "!1 failing", "!behind on deliveries")
 		for _, page := range []string{apitest.SourcePages, stripePage, stripePage + "/destinations/default"} {
 			wantText(b, page, "Partly stuck", "!Failing", "!1 failing")
 		}

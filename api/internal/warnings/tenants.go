@@ -253,6 +253,9 @@ func (v *tenantView) deliveriesLate() (found []types.Warning) {
 		if dueMs == 0 || late <= maxDeliveryDelay {
 			continue
 		}
+		if d := v.Delivery(s); d.Breaker != "closed" && v.failsOnlyStuckEvents(s, &d) {
+			continue // the breaker delays only the events that eventsStuck reports
+		}
 		if _, fails := v.failureOf(s); !fails {
 			found = append(found, v.ofDestination(s, due, queued, "is "+types.Roughly(late)+" behind on deliveries"))
 		}
