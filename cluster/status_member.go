@@ -32,7 +32,7 @@ func (n *Node) whyNoMember() string {
 		return "this node has not joined a cluster yet: " + n.whyNoClusterFound()
 	default:
 		return "this node has not joined a cluster: " + n.mountAdvice() +
-			"; otherwise start it with --join, --bootstrap or --bootstrap-expect, or add it with `syllecta cluster join`"
+			"; otherwise start it with --bootstrap, --bootstrap-expect or --join, or add it with `syllecta cluster join`"
 	}
 }
 
