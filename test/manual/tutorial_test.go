@@ -75,7 +75,8 @@ func TestWebhookTutorial(t *testing.T) {
 	l.follow(page)
 
 	b := l.signIn("Events")
-	b.click("Events", `>evt-2</small>[^\n]*Failed.*>evt-1</small>[^\n]*Delivered`)
+	b.click("Events", `>evt-2</small>[^\n]*Failed`)
+	b.click("All", `>evt-2</small>[^\n]*Failed.*>evt-1</small>[^\n]*Delivered`)
 	b.click(`order.paid</a><small>evt-2`, `Attempt 3.*no signature matches.*order-2`)
 	replay := l.find(b.page, `action="([^"]+/replay)"`)
 	before := len(l.read(l.shellLog))
