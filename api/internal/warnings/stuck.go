@@ -12,8 +12,9 @@ func (v *tenantView) eventsStuck() (found []types.Warning) {
 		if v.NewestStuckMs(s) == 0 {
 			continue
 		}
-		stuck := v.Delivery(s).Stuck
-		if _, fails := v.failureOf(s); fails || stuck == nil {
+		d := v.Delivery(s)
+		stuck := d.Stuck
+		if _, fails := v.failureIn(s, &d); fails || stuck == nil {
 			continue
 		}
 		w := v.ofDestination(s, stuck.Since, stuck.Count, "has "+stucktext.Describe(stuck))

@@ -163,12 +163,16 @@ func (v *tenantView) sourceFailing() (found []types.Warning) {
 
 // failureOf returns the warning about a destination whose events wait because it fails.
 func (v *tenantView) failureOf(s *fsm.Source) (w types.Warning, fails bool) {
-	d := v.Delivery(s)
+	return v.failureIn(s, new(v.Delivery(s)))
+}
+
+// failureIn is failureOf for a caller that already has the state of the deliveries, whose reading locks the state machine.
+func (v *tenantView) failureIn(s *fsm.Source, d *types.SourceDelivery) (w types.Warning, fails bool) {
 	disabledByCluster := s.Disabled && s.DisabledReason != ""
 	if disabledByCluster && d.Queued > 0 && !v.tenant.Suspended {
 		return v.disabled(s, d.Queued), true
 	}
-	if d.NextAttemptAt.IsZero() || v.failsOnlyStuckEvents(s, &d) {
+	if d.NextAttemptAt.IsZero() {
 		return w, false
 	}
 
@@ -177,8 +181,11 @@ func (v *tenantView) failureOf(s *fsm.Source) (w types.Warning, fails bool) {
 	inheritedAt := types.TimeOf(inherited.StartedAtMs)
 	failedBefore := !inheritedAt.IsZero() && v.now.Sub(inheritedAt.Time) >= maxDeliveryDelay
 	failing := v.now.Sub(d.FailingSince.Time)
+	keepsFailing := d.LastFailure != nil && (failing >= maxDeliveryDelay || d.Breaker != "closed")
 	switch {
-	case d.LastFailure != nil && (failing >= maxDeliveryDelay || d.Breaker != "closed"):
+	case (keepsFailing || failedBefore) && v.failsOnlyStuckEvents(s, d):
+		return w, false
+	case keepsFailing:
 		why := whyFailed(d.LastFailure.Error, int64(d.LastFailure.StatusCode))
 		return v.ofDestination(s, d.FailingSince, d.Queued, "has delivered nothing for "+types.Roughly(failing)+": "+why), true
 	case failedBefore:
@@ -253,10 +260,11 @@ func (v *tenantView) deliveriesLate() (found []types.Warning) {
 		if dueMs == 0 || late <= maxDeliveryDelay {
 			continue
 		}
-		if d := v.Delivery(s); d.Breaker != "closed" && v.failsOnlyStuckEvents(s, &d) {
+		d := v.Delivery(s)
+		if d.Breaker != "closed" && v.failsOnlyStuckEvents(s, &d) {
 			continue // the breaker delays only the events that eventsStuck reports
 		}
-		if _, fails := v.failureOf(s); !fails {
+		if _, fails := v.failureIn(s, &d); !fails {
 			found = append(found, v.ofDestination(s, due, queued, "is "+types.Roughly(late)+" behind on deliveries"))
 		}
 	}
