@@ -81,7 +81,15 @@ export interface Late {
   /** Says whether a handler that has returned this has ended, because the framework makes the response of it. */
   endsWith?(result: unknown): boolean
   /** Is called once the timeout's response is complete. What the handler writes to res or to shadow from then on is only saved. */
-  diverted?(shadow: ServerResponse): { returned(value: unknown): void; responding(): boolean }
+  diverted?(shadow: ServerResponse): LateReply
+}
+
+/** LateReply is the framework's part of the handler's second response. */
+interface LateReply {
+  /** Responds with the value that the handler has returned, if there is one. */
+  returned(value: unknown): void
+  /** Says that a response is on its way through the framework's hooks. */
+  responding(): boolean
 }
 
 /** overtaking returns the argument of record that tells a timeout's response from the handler's, and holds the key after it. */
@@ -90,52 +98,130 @@ export function overtaking(request: object, res: ServerResponse, recorder: Recor
   return (status) => {
     const handler = reached.get(request)
     recorder.handlerFailed = handler?.state === "failed"
-    if (!handler || handler.state === "failed" || (handler.state === "returned" && late.endsWith?.(handler.result))) return false
-    const foreign = current.getStore() !== handler
-    const likely = late.timedOut() || (foreign && timeoutStatuses.includes(status))
-    if (!mayBeTimeout(status) || !(likely || (foreign && handler.state === "running"))) return false
+    const verdict = classify(status, handler, late)
+    if (verdict === "noTimeout") return false
 
     recorder.lapseAfter()
-    let closed = false
-    const beginDiverting = () => {
-      const shadow = divert(res, recorder, diversionRule(request, () => closed))
-      return { shadow, framework: late.diverted?.(shadow) }
-    }
-    let diversion: ReturnType<typeof beginDiverting> | undefined
-    /** The handler that was running when the diversion began early. It may end before hold is called. */
-    let overtaken: Call | undefined
-    // A timeout's response can take a while to close, for example behind compression, and the handler may respond meanwhile.
-    responses.get(request)!.afterEnd = () => {
-      const last = reached.get(request)!
-      const isTimeouts = likely && current.getStore() !== last
-      if (diversion || !isTimeouts) return
-      diversion = current.run(last, beginDiverting)
-      if (last.state === "running") overtaken = last
-    }
-    const hold = () => {
-      closed = true
-      const { shadow, framework } = (diversion ??= beginDiverting())
-      const follow = (ended?: Call) => {
-        const last = reached.get(request)! // middleware may have called the next handler meanwhile
-        if (last.state === "running") return void (last.onEnd = () => follow(last))
-        try {
-          if (last === ended) framework?.returned(last.value)
-        } catch {
-          return void recorder.finish() // the value cannot be sent, and no caller is there to catch that
-        }
-        if (shadow.headersSent || framework?.responding()) return
-        // A handler that returned before the timeout may still work in callbacks, whose end is hidden.
-        if (last !== ended && last.state === "returned" && likely) return recorder.lapseAfter(0)
-        recorder.threw ||= likely
-        recorder.timedOut = likely
-        void recorder.finish()
-      }
-      follow(overtaken)
-    }
-    // Loggers read the response when it closes.
-    if (res.closed) setImmediate(hold)
-    else res.once("close", () => process.nextTick(hold))
+    const overtaken = new OvertakenRequest(request, res, recorder, late, verdict)
+    responses.get(request)!.afterEnd = () => overtaken.onEnd()
+    // Loggers read the response when it closes, so they go first.
+    const onClose = () => overtaken.onClose()
+    if (res.closed) setImmediate(onClose)
+    else res.once("close", () => process.nextTick(onClose))
     return true
+  }
+}
+
+type Verdict =
+  /** The response is the outcome of the request. */
+  | "noTimeout"
+  /** The framework reports a timeout, or code outside the handler responds with a timeout's status. */
+  | "likelyTimeout"
+  /** Code outside the running handler responds with another failure. It may be a callback that has lost the handler's context. */
+  | "possibleTimeout"
+
+/** classify judges a response that begins. It must run in the context of the response's author. */
+function classify(status: number, handler: Call | undefined, late: Late): Verdict {
+  if (!handler || handler.state === "failed") return "noTimeout"
+  if (handler.state === "returned" && late.endsWith?.(handler.result)) return "noTimeout"
+  if (!mayBeTimeout(status)) return "noTimeout"
+  if (late.timedOut()) return "likelyTimeout"
+  const isHandlers = current.getStore() === handler
+  if (isHandlers) return "noTimeout"
+  if (timeoutStatuses.includes(status)) return "likelyTimeout"
+  return handler.state === "running" ? "possibleTimeout" : "noTimeout"
+}
+
+/** Diversion receives the handler's second response. */
+interface Diversion {
+  shadow: ServerResponse
+  reply?: LateReply
+}
+
+/** State is how far the timeout's response has come. It only moves down this list, and may skip "ended". */
+type State =
+  /** The timeout is writing its response. Nothing is diverted. */
+  | { name: "responding" }
+  /** The timeout has called end, and the handler's writes are diverted. awaited is the handler if it was running at that moment. */
+  | { name: "ended"; diversion: Diversion; awaited?: Call }
+  /** All writes are diverted, and the key is held until the handler ends. */
+  | { name: "closed" }
+
+/** OvertakenRequest holds the key of a request whose response has overtaken the handler, and lets the recorder have the handler's own. */
+class OvertakenRequest {
+  readonly #request: object
+  readonly #res: ServerResponse
+  readonly #recorder: Recorder
+  readonly #late: Late
+  readonly #isLikelyTimeout: boolean
+  #state: State = { name: "responding" }
+
+  constructor(request: object, res: ServerResponse, recorder: Recorder, late: Late, verdict: Verdict) {
+    this.#request = request
+    this.#res = res
+    this.#recorder = recorder
+    this.#late = late
+    this.#isLikelyTimeout = verdict === "likelyTimeout"
+  }
+
+  /** onEnd diverts early. A timeout's response can take a while to close, for example behind compression, and the handler may respond meanwhile. */
+  onEnd(): void {
+    if (this.#state.name !== "responding") return
+    const handler = this.#handler
+    const isTimeoutsEnd = this.#isLikelyTimeout && current.getStore() !== handler
+    if (!isTimeoutsEnd) return
+    // In the handler's context, the framework prepares the second response and leaves the first one alone.
+    const diversion = current.run(handler, () => this.#divert())
+    const awaited = handler.state === "running" ? handler : undefined
+    this.#state = { name: "ended", diversion, awaited }
+  }
+
+  onClose(): void {
+    const previous = this.#state
+    this.#state = { name: "closed" }
+    if (previous.name === "ended") this.#awaitHandler(previous.diversion, previous.awaited)
+    else this.#awaitHandler(this.#divert())
+  }
+
+  /** The handler can change at any time, because middleware may call the next one after the timeout. */
+  get #handler(): Call {
+    return reached.get(this.#request)!
+  }
+
+  #divert(): Diversion {
+    const isDiverted = diversionRule(this.#request, () => this.#state.name === "closed")
+    const shadow = divert(this.#res, this.#recorder, isDiverted)
+    return { shadow, reply: this.#late.diverted?.(shadow) }
+  }
+
+  /** #awaitHandler waits until the request's last handler has ended. awaited is the handler that was last seen running. */
+  #awaitHandler(diversion: Diversion, awaited?: Call): void {
+    const handler = this.#handler
+    if (handler.state === "running") handler.onEnd = () => this.#awaitHandler(diversion, handler)
+    else this.#decideKey(diversion, handler, handler === awaited)
+  }
+
+  /** #decideKey decides what becomes of the key after the handler has returned or failed. */
+  #decideKey({ shadow, reply }: Diversion, handler: Call, wasAwaited: boolean): void {
+    const recorder = this.#recorder
+    try {
+      if (wasAwaited) reply?.returned(handler.value)
+    } catch {
+      void recorder.finish() // the value cannot be sent, and no caller is there to catch that
+      return
+    }
+    const respondsLate = shadow.headersSent || reply?.responding()
+    if (respondsLate) return // the end of that response finishes the recorder
+
+    // A handler that returned before the timeout may still work in callbacks, whose end is hidden.
+    const mayStillWork = !wasAwaited && handler.state === "returned"
+    if (mayStillWork && this.#isLikelyTimeout) {
+      recorder.lapseAfter(0)
+      return
+    }
+    recorder.threw ||= this.#isLikelyTimeout
+    recorder.timedOut = this.#isLikelyTimeout
+    void recorder.finish()
   }
 }
 
