@@ -52,9 +52,9 @@ func TestTypeScript(t *testing.T) {
 	t.Run("failover", testTypeScriptAdaptersUnderLeaderKills)
 	t.Parallel() // only now, when no more leaders are killed
 	suites := []string{"imports", "client", "batch", "http", "hooks", "once", "failures", "timing", "faults", "middleware", "adapters", "testing"}
-	suites = append(suites, "observer", "opentelemetry", "overload")
+	suites = append(suites, "observer", "opentelemetry", "overload", "connections")
 	if *runtimes {
-		suites = append(suites, "runtimes", "nestjs", "workers")
+		suites = append(suites, "runtimes", "nestjs", "workers", "deno")
 	}
 	if *install {
 		suites = append(suites, "package")

@@ -296,8 +296,8 @@ export class Syllecta {
     const takeOver = reconciles ? (fingerprint?: string) => ask(fingerprint, 0) : undefined
     try {
       for (let round = 0; ; round++) {
-        // A claim that may wait cannot travel in a batch, and most find their key free.
-        const hurried = round === 0 && (this.#transport.batches || this.#transport.crowded)
+        // A claim that may wait cannot travel in a batch, and hides a dead connection. Most claims find their key free.
+        const hurried = round === 0
         const waitMs = hurried ? 0 : Math.max(0, Math.min(deadline - now(), maxWaitMs))
         let mismatch: SyllectaError | undefined
         // Only the first round needs a slot. A later one may wait for a lock, and would block the holder's nested calls.

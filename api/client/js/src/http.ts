@@ -1,7 +1,8 @@
 // One request and its response: through node:http where that does the same as fetch, which takes several times the CPU.
 import { byteLength, readAtLeast } from "./bytes.js"
+import { fetchInDeno } from "./deno-pool.js"
 import type { Halt } from "./halt.js"
-import { fetchIsNative, fetchIsPlain, hasNodeModules, requestIsPlain } from "./plain.js"
+import { fetchIsDenos, fetchIsNative, fetchIsPlain, hasNodeModules, requestIsPlain } from "./plain.js"
 import { agentOf, condemn, lookupOf, programsAgent } from "./pool.js"
 import { after, now } from "./time.js"
 import { version } from "./version.js"
@@ -25,8 +26,11 @@ export interface HTTPResponse {
   text: string
 }
 
+/** OnData is told the size of each part of a response's body. */
+type OnData = (bytes: number) => void
+
 /** Send follows no redirect. It aborts halt if the response is too large. Without a response by the time silentAt, it distrusts the connection. */
-export type Send = (url: URL, request: HTTPRequest, halt: Halt, silentAt: number) => Promise<HTTPResponse>
+export type Send = (url: URL, request: HTTPRequest, halt: Halt, silentAt: number, onData: OnData) => Promise<HTTPResponse>
 
 export interface Sender {
   send: Send
@@ -36,13 +40,15 @@ export interface Sender {
 
 /** sender chooses for each request, because a program can replace fetch or its dispatcher at any time. */
 export function sender(own: Fetch | undefined, caFile: string | undefined): Sender {
-  if (own) return { send: (url, request, halt) => throughFetch(own, url, request, halt), hooked: () => true }
+  if (own) return { send: (url, request, halt, _silentAt, onData) => throughFetch(own, url, request, halt, onData), hooked: () => true }
   const ca = caFile ? readAuthority(caFile) : undefined
   return {
-    send(url, request, halt, silentAt) {
+    send(url, request, halt, silentAt, onData) {
       // fetch has no option for an authority.
       const direct = (ca && url.protocol === "https:") || (hasNodeModules() && fetchIsPlain())
-      return direct ? throughNode(ca, url, request, halt, silentAt) : throughFetch(fetch, url, request, halt)
+      if (direct) return throughNode(ca, url, request, halt, silentAt, onData)
+      const runtimesFetch: Fetch = fetchIsDenos() ? (_, init) => fetchInDeno(url, init, silentAt) : fetch
+      return throughFetch(runtimesFetch, url, request, halt, onData)
     },
     hooked: () => !(fetchIsPlain() ? !hasNodeModules() || requestIsPlain() : fetchIsNative()) || Boolean(ca && programsAgent(ca)),
   }
@@ -73,11 +79,15 @@ function withoutCache(): object {
 /** A browser would ask the server for leave to send another User-Agent than its own. */
 const inBrowser = (): boolean => !hasNodeModules() && /^Mozilla\//.test(globalThis.navigator?.userAgent ?? "")
 
-async function throughFetch(fetch: Fetch, url: URL, request: HTTPRequest, halt: Halt): Promise<HTTPResponse> {
+async function throughFetch(fetch: Fetch, url: URL, request: HTTPRequest, halt: Halt, onData: OnData): Promise<HTTPResponse> {
   const sent = inBrowser() ? request.headers : { ...request.headers, "user-agent": userAgent }
   const { status, headers, body } = await fetch(url.href, { ...request, ...withoutCache(), headers: sent, redirect: "manual", signal: halt.signal })
   const reader = body?.getReader()
-  const bytes = await readAtLeast(maxResponseBytes + 1, async () => reader?.read() ?? {})
+  const bytes = await readAtLeast(maxResponseBytes + 1, async () => {
+    const part = await reader?.read()
+    if (part?.value) onData(part.value.length)
+    return part ?? {}
+  })
   if (bytes.length > maxResponseBytes) halt.abort(tooLarge())
   halt.throwIfAborted()
   return { status, location: headers.get("location"), retryAfter: headers.get("retry-after"), text: new TextDecoder().decode(bytes) }
@@ -88,7 +98,8 @@ function identityCheckOf({ hostname }: URL): typeof import("node:tls").checkServ
   return (name, cert) => process.getBuiltinModule("node:tls").checkServerIdentity(name === "localhost" ? hostname.replace(/^\[|]$/g, "") : name, cert)
 }
 
-function throughNode(ca: string | undefined, url: URL, { method, headers, body }: HTTPRequest, halt: Halt, silentAt: number): Promise<HTTPResponse> {
+function throughNode(ca: string | undefined, url: URL, sent: HTTPRequest, halt: Halt, silentAt: number, onData: OnData): Promise<HTTPResponse> {
+  const { method, headers, body } = sent
   return new Promise((resolve, reject) => {
     halt.throwIfAborted()
     // An import of these modules would break bundles for Workers and browsers.
@@ -101,6 +112,7 @@ function throughNode(ca: string | undefined, url: URL, { method, headers, body }
       let size = 0
       response.on("error", reject)
       response.on("data", (chunk: Buffer) => ((size += chunk.length) > maxResponseBytes ? halt.abort(tooLarge()) : chunks.push(chunk)))
+      response.on("data", (chunk: Buffer) => onData(chunk.length))
       response.on("end", () => {
         const { location, "retry-after": retryAfter } = response.headers
         resolve({ status: response.statusCode!, location, retryAfter, text: Buffer.concat(chunks).toString() })

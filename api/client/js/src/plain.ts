@@ -33,6 +33,7 @@ function sourceTest(pattern: RegExp): (action: unknown) => boolean {
 
 const isNodeFetch = sourceTest(/internal\/deps\/undici/)
 const isNativeFetch = sourceTest(/^function fetch\(\) \{\s*\[native code\]/)
+const isDenoFetch = sourceTest(/^function fetch\(.*\b(lazyFetch|requiredArguments)\(/s)
 const isNodeRequest = sourceTest(/(new |Construct\()ClientRequest\b/)
 
 /** fetchIsPlain reports whether fetch is Node's own, with no proxy, mock or setting. What it does not recognise stays with fetch. */
@@ -46,6 +47,9 @@ export function fetchIsPlain(): boolean {
 
 /** fetchIsNative reports whether fetch is that of Bun or a browser. A bound function or a Proxy prints no name. */
 export const fetchIsNative = (): boolean => isNativeFetch(globalThis.fetch)
+
+/** fetchIsDenos reports whether fetch is Deno's own. A wrapper may choose the connections itself, for example those to a proxy. */
+export const fetchIsDenos = (): boolean => "Deno" in globalThis && isDenoFetch(globalThis.fetch)
 
 /** requestIsPlain reports whether node:http and node:https have their own request. Mocks and tracers replace it. */
 export function requestIsPlain(): boolean {

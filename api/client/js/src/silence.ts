@@ -8,7 +8,17 @@ const maxNodes = 64
 /** How many requests a silent node gets in a second. Each of them takes a connection. */
 const maxTries = 8
 
-type Times = { heardAt: number; silentAt: number; probedAt: number; triedAt: number; tries: number }
+interface Times {
+  heardAt: number
+  /** When a response last ended a pause, in which the node's connections may have died. */
+  resumedAt: number
+  /** When the newest request that has its response was sent. */
+  servedUpTo: number
+  silentAt: number
+  probedAt: number
+  triedAt: number
+  tries: number
+}
 
 /** Silence knows which nodes accept connections and respond to nothing, as a frozen process does. It names them by their origin. */
 export class Silence {
@@ -28,8 +38,26 @@ export class Silence {
     return ++times.tries <= maxTries
   }
 
-  heard(origin: string): void {
-    Object.assign(this.#times(origin), { heardAt: now(), silentAt: -Infinity })
+  heard(origin: string, sentAt: number): void {
+    const times = this.#times(origin)
+    const heardAt = now()
+    const endsPause = times.heardAt > -Infinity && heardAt >= times.heardAt + patienceMs
+    if (endsPause) times.resumedAt = heardAt
+    times.heardAt = heardAt
+    times.servedUpTo = Math.max(times.servedUpTo, sentAt)
+    times.silentAt = -Infinity
+  }
+
+  /**
+   * suspectsConnection reports whether to blame an overdue request on its connection rather than on the node. While the node is
+   * silent, one request a second may find out. Once the node responds again, only requests from before that response are suspect.
+   */
+  suspectsConnection(origin: string, sentAt: number): boolean {
+    const { heardAt, resumedAt, servedUpTo, triedAt } = this.#times(origin)
+    const hadConnection = heardAt > -Infinity
+    if (this.has(origin)) return hadConnection && now() >= triedAt + patienceMs
+    const isPassedOver = sentAt < servedUpTo // otherwise it may only wait in line
+    return sentAt < resumedAt && isPassedOver
   }
 
   /** missed notes that a request is overdue. A node that has responded to others since is only slow. */
@@ -54,7 +82,7 @@ export class Silence {
     const known = this.#nodes.get(origin)
     if (known) return known
     if (this.#nodes.size >= maxNodes) this.#nodes.clear()
-    const times = { heardAt: -Infinity, silentAt: -Infinity, probedAt: -Infinity, triedAt: -Infinity, tries: 0 }
+    const times = { heardAt: -Infinity, resumedAt: -Infinity, servedUpTo: -Infinity, silentAt: -Infinity, probedAt: -Infinity, triedAt: -Infinity, tries: 0 }
     this.#nodes.set(origin, times)
     return times
   }

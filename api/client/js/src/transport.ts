@@ -20,6 +20,8 @@ const attemptTimeoutMs = 5000
 const maxOpenAttempts = 4
 /** A slow upload, which adds to the patience. */
 const uploadBytesPerMs = 250
+/** So much more of a response renews its patience and its timeout. A copy of the request would only share the slow link. */
+const progressBytes = 8 << 10
 /** How long a claim waits before its node is probed. Most have their response by then. */
 const firstProbeMs = 500
 const maxRedirects = 3
@@ -47,6 +49,14 @@ export interface ClientOptions {
 }
 
 export type Reply<T> = Success<T> & Sent
+
+/** Timing says how long one request may take. */
+interface Timing {
+  dueAt: number
+  /** Returns the timeout from now on. It is called again whenever the response makes progress. */
+  timeoutMs(): number
+  onProgress?(): void
+}
 
 /** Transport finds the leader and repeats requests. Calls share only batches and the intake, which Workers do without. */
 export class Transport {
@@ -93,11 +103,6 @@ export class Transport {
   /** batches reports whether operations can travel together at present. */
   get batches(): boolean {
     return this.#batcher.active
-  }
-
-  /** crowded reports whether slots are too scarce for a claim that waits for a holder. */
-  get crowded(): boolean {
-    return this.#intake.crowded
   }
 
   /** pause waits between two claims of a record. It returns how much more of the wait has passed, which only a fake can tell. */
@@ -168,7 +173,7 @@ export class Transport {
       const follows = (origin: string) => {
         wake()
         if (call.doubt) return !this.#silence.has(origin) || now() >= began + memoryMs
-        return ![...open].some((other) => other !== attempt && other.origin === origin)
+        return ![...open].some((other) => other !== attempt && other.origin === origin && !this.#mayBeLost(other))
       }
       const first = !open.size && !failures
       const origin = this.#origins[at]!
@@ -231,6 +236,14 @@ export class Transport {
     }
   }
 
+  /**
+   * #mayBeLost reports whether an overdue attempt may have left on a dead connection, so that its node is worth a second one.
+   * The client assumes nothing about the connections of a program's own fetch.
+   */
+  #mayBeLost({ first, origin, sentAt }: Attempt): boolean {
+    return first && !this.#hasOwnFetch && this.#silence.suspectsConnection(origin, sentAt)
+  }
+
   /** #check reports whether to ask another node, and when to check again. A node that may hold its response back is probed. */
   #check({ origin, sentAt, dueAt, waitMs, at, signal }: Attempt): { overdue: boolean; againAt: number } {
     const late = now() >= dueAt
@@ -239,7 +252,7 @@ export class Transport {
     if (waitMs && !late) {
       const live = new URL(origin === this.#servers[at]!.origin ? this.#urlOf(at, "/livez") : `${origin}/livez`)
       // Only silence counts. If the connection has broken, the attempt fails by itself.
-      const probe = () => void this.#send(live, { method: "GET" }, now() + patienceMs, attemptTimeoutMs, signal).catch(() => {})
+      const probe = () => void this.#send(live, { method: "GET" }, { dueAt: now() + patienceMs, timeoutMs: () => attemptTimeoutMs }, signal).catch(() => {})
       againAt = Math.min(dueAt, now() < sentAt + firstProbeMs ? sentAt + firstProbeMs : this.#silence.watch(origin, probe))
     }
     return { overdue: late || this.#silence.has(origin), againAt }
@@ -274,7 +287,11 @@ export class Transport {
       const configured = this.#origins.indexOf(origin)
       const headers: Record<string, string> = body ? { "content-type": "application/json" } : {}
       if (configured >= 0) headers.authorization = `Bearer ${this.#apiKey}` // any other address has a ticket in its URL
-      const response = await this.#send(url, { method, headers, body }, dueAt, Math.min(waitMs + attemptTimeoutMs, deadline - sentAt), signal)
+      const onProgress = () => {
+        for (const attempt of attempts) attempt.dueAt = Math.max(dueAt, now() + patienceMs)
+      }
+      const timeoutMs = () => Math.min(waitMs + attemptTimeoutMs, deadline - now())
+      const response = await this.#send(url, { method, headers, body }, { dueAt, timeoutMs, onProgress }, signal)
       const { status, location, text } = response
       const value = parseJSON(text)
       if (status >= 200 && status < 300 && succeeded(value)) {
@@ -291,13 +308,24 @@ export class Transport {
     }
   }
 
-  async #send(url: URL, request: HTTPRequest, dueAt: number, timeoutMs: number, signal: Signal) {
+  async #send(url: URL, request: HTTPRequest, { dueAt, timeoutMs, onProgress }: Timing, signal: Signal) {
     const abort = new Halt()
-    const cancel = timeOut(timeoutMs, () => abort.abort(new Error("timed out")))
+    const sentAt = now()
+    const expire = () => abort.abort(new Error("timed out"))
+    let cancel = timeOut(timeoutMs(), expire)
+    let receivedBytes = 0
+    const onData = (bytes: number) => {
+      receivedBytes += bytes
+      if (receivedBytes < progressBytes || abort.aborted) return
+      receivedBytes = 0
+      cancel()
+      cancel = timeOut(timeoutMs(), expire)
+      onProgress?.()
+    }
     const stopListening = onAbort(signal, (reason) => abort.abort(reason))
     try {
       // The connection is condemned a little before the next attempt begins.
-      return await this.#http.send(url, request, abort, Math.min(dueAt, now() + timeoutMs) - patienceMs / 20)
+      return await this.#http.send(url, request, abort, Math.min(dueAt, now() + timeoutMs()) - patienceMs / 20, onData)
     } catch (error) {
       // By such an error, Next.js learns that a page cannot be rendered ahead of time.
       if (typeof (error as { digest?: unknown } | undefined)?.digest === "string") throw error
@@ -307,7 +335,7 @@ export class Transport {
       const unsent = /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|connection ?refused/i.test(`${cause?.code} ${reason}`)
       throw new SyllectaError(unsent ? "no_connection" : "no_response", `no response from ${url.host}: ${reason}`)
     } finally {
-      if (!abort.aborted) this.#silence.heard(url.origin) // also after a failure at once, which costs no wait
+      if (!abort.aborted) this.#silence.heard(url.origin, sentAt) // also after a failure at once, which costs no wait
       cancel()
       stopListening()
     }
