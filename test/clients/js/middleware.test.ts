@@ -811,3 +811,41 @@ describe("a failing handler", { concurrency: true }, () => {
     })
   }
 })
+
+describe("the chunks of a stream", { concurrency: true }, () => {
+  const bytes = (text: string) => new TextEncoder().encode(text)
+  const kinds: Record<string, unknown[]> = {
+    strings: ["gr", "", "üße"],
+    "strings and bytes": ["gr", bytes("üße")],
+    ArrayBuffers: [bytes("gr").buffer, bytes("üße").buffer],
+    "other views": [new Uint16Array(bytes("gr").buffer), new DataView(bytes("-üße-").buffer, 1, 5)],
+  }
+  const streamWith = (chunks: unknown[]) => ReadableStream.from(chunks)
+
+  for (const [kind, chunks] of Object.entries(kinds)) {
+    // A stream of events is passed on while it grows. The other one is buffered.
+    for (const type of ["text/plain", "text/event-stream"]) {
+      test(`may be ${kind}, in ${type}`, async () => {
+        const app = new Hono().use(forHono(syllecta, defaults))
+        app.post((c) => c.body(streamWith(chunks), 200, { "content-type": type }))
+        const url = await serveFetch(app.fetch)
+        const key = newKey()
+
+        const first = await post(url, key)
+
+        assert.equal(await first.text(), "grüße")
+        assert.equal(await replayed(post(url, key)), "grüße")
+      })
+    }
+  }
+
+  test("are not saved as a success if they are neither text nor bytes", async () => {
+    const route = forFetch(syllecta, { ...defaults, leaseMs: 1000 }, () => new Response(streamWith([{ paid: true }])))
+    const key = newKey()
+
+    const responding = route(new Request("http://localhost/", { method: "POST", headers: { "idempotency-key": key } }))
+
+    await assert.rejects(responding.then((response) => response.text()), /must be a string or bytes/)
+    await untilKey(key, "lapsed")
+  })
+})

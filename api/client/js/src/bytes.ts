@@ -44,13 +44,24 @@ export function concat(parts: Uint8Array[]): Bytes {
   return all
 }
 
+/** Chunk is what a stream of a body may yield. The standard allows only Uint8Array, but Next.js, Hono's server and Bun accept more. */
+export type Chunk = string | ArrayBufferView | ArrayBufferLike
+
+/** bytesOfChunk avoids instanceof, which fails for an object of another realm, as under Jest. */
+export function bytesOfChunk(chunk: Chunk): Uint8Array {
+  if (typeof chunk === "string") return utf8(chunk)
+  if (ArrayBuffer.isView(chunk)) return new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.byteLength)
+  if (typeof chunk?.byteLength === "number") return new Uint8Array(chunk)
+  throw new TypeError("each chunk of a body must be a string or bytes")
+}
+
 /** readAtLeast calls next until it has size bytes, or the stream ends. */
-export async function readAtLeast(size: number, next: () => Promise<{ value?: Uint8Array | string }>): Promise<Bytes> {
+export async function readAtLeast(size: number, next: () => Promise<{ value?: Chunk }>): Promise<Bytes> {
   const chunks: Uint8Array[] = []
   while (size > 0) {
     const { value } = await next()
     if (value === undefined) break
-    const chunk = typeof value === "string" ? utf8(value) : value
+    const chunk = bytesOfChunk(value)
     chunks.push(chunk)
     size -= chunk.length
   }

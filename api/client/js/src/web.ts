@@ -1,5 +1,5 @@
 // The middleware for frameworks that use the Request and Response of fetch.
-import { concat, readAtLeast } from "./bytes.js"
+import { bytesOfChunk, concat, readAtLeast, type Chunk } from "./bytes.js"
 import { startBytes } from "./canonical.js"
 import { Rest, type Body, type Incoming } from "./identity.js"
 import { shareKeys } from "./middleware.js"
@@ -26,12 +26,18 @@ export async function peek<Req extends Request>(request: Req, replace: (request:
   return { start, rest }
 }
 
+/** readBytes returns the next chunk of a body, or undefined at its end. */
+async function readBytes(reader: ReadableStreamDefaultReader<Chunk>): Promise<Uint8Array | undefined> {
+  const { done, value } = await reader.read()
+  return done ? undefined : bytesOfChunk(value)
+}
+
 /** follow passes a body on as fast as the handler reads it. What follows its first bytes goes to rest, too. */
 function follow(source: ReadableStreamDefaultReader<Uint8Array>, skipBytes: number) {
   let handler: ReadableStreamDefaultController<Uint8Array> | undefined
   async function pass() {
     try {
-      const { value } = await source.read()
+      const value = await readBytes(source)
       if (value) {
         rest.write(value.subarray(skipBytes))
         skipBytes = Math.max(0, skipBytes - value.length)
@@ -106,7 +112,7 @@ async function recordBody(reader: ReadableStreamDefaultReader<Uint8Array>, recor
   const next = async () => {
     recorder.lapseAfter() // later middleware may drop the stream without a word
     try {
-      const { value } = await reader.read()
+      const value = await readBytes(reader)
       if (value) recorder.write(value)
       return value
     } catch (error) {
