@@ -18,7 +18,7 @@ import fastifyMultipart from "@fastify/multipart"
 import { getRequestListener } from "@hono/node-server"
 import express, { type RequestHandler } from "express"
 import { fastify, type FastifyReply } from "fastify"
-import { Hono, type MiddlewareHandler } from "hono"
+import { Hono, type Context, type MiddlewareHandler } from "hono"
 import { compress } from "hono/compress"
 import { HTTPException } from "hono/http-exception"
 import { timeout } from "hono/timeout"
@@ -599,6 +599,57 @@ describe("a timeout", { concurrency: true }, () => {
       }
     })
   }
+
+  describe("in Hono with compress", { concurrency: true }, () => {
+    const protect = forHono(syllecta, defaults)
+    const slowLogger: MiddlewareHandler = (_, next) => next().then(() => sleep(10))
+    const orders: Record<string, (ms: number) => MiddlewareHandler[]> = {
+      "on the route": (ms) => [compress(), protect, timeout(ms)],
+      "behind a slow logger": (ms) => [compress({ encoding: "deflate" }), slowLogger, protect, timeout(ms)],
+      "before the middleware": (ms) => [compress(), timeout(ms), protect],
+      "with the middleware first": (ms) => [protect, compress(), timeout(ms)],
+    }
+    const bodies: Record<string, (c: Context) => Response> = {
+      plain: (c) => c.text("paid", 201, { "x-given": "3" }),
+      compressed: (c) => c.body(gzipSync("paid"), 201, { "x-given": "3", "content-encoding": "gzip" }),
+    }
+
+    function serveLate(middleware: MiddlewareHandler[], work: Work, respond: (c: Context) => Response) {
+      const app = new Hono().use(...middleware)
+      app.onError((_, c) => {
+        c.header("Retry-After", "5")
+        return c.text("too slow", 504)
+      })
+      app.post(async (c) => {
+        c.header("X-Early", "1")
+        await work()
+        c.header("X-Late", "2")
+        return respond(c)
+      })
+      return serveFetch(app.fetch)
+    }
+
+    for (const [order, middleware] of Object.entries(orders)) {
+      for (const [kind, respond] of Object.entries(bodies)) {
+        test(`${order}: a ${kind} response is readable, and has the handler's headers`, async () => {
+          const proceed = latch()
+          const key = await overtake((_, work, ms) => serveLate(middleware(ms), work, respond), defaults, () => proceed)
+          proceed.open()
+          const url = await serveLate(middleware(patientMs), mustNotRun, respond)
+
+          for (const encoding of ["gzip, deflate", "identity"]) {
+            const retry = await fetch(url, { method: "POST", headers: { "idempotency-key": key, "accept-encoding": encoding } })
+            assert.equal(retry.status, 201)
+            assert.equal(await retry.text(), "paid")
+            assert.equal(retry.headers.get("x-early"), "1")
+            assert.equal(retry.headers.get("x-late"), "2")
+            assert.equal(retry.headers.get("x-given"), "3")
+            assert.equal(retry.headers.get("retry-after"), null)
+          }
+        })
+      }
+    }
+  })
 
   // A timeout's response takes a while to close, especially behind compression. These handlers end during that time.
   describe("whose response is still being sent", { concurrency: true }, () => {

@@ -32,7 +32,7 @@ export function idempotency<E extends Env = any>(syllecta: Syllecta, options: Id
     })
     const first = await ran.catch(() => undefined)
     if (first && mayBeTimeout(first.status)) {
-      if (handlers?.running.size || handlers?.late) return keepAlive(c, recordLate(handlers, first, recorder))
+      if (handlers?.running.size || handlers?.late) return keepAlive(c, recordLate(c, handlers, first, recorder))
       if (!handlers && c.error && timeoutStatuses.includes(first.status)) return recorder.lapseAfter(0)
     }
     c.res = await record(() => ran, recorder, earlier)
@@ -54,6 +54,8 @@ interface Handlers {
   running: Set<Promise<unknown>>
   /** What the handler has returned after a timeout had responded. Hono drops it. */
   late?: Response
+  /** The names of the headers that were set with c.header. */
+  headerNames: Set<string>
 }
 
 type Handler = (c: Context, next: unknown) => unknown
@@ -71,9 +73,21 @@ function watchHandlers(c: Context): Handlers | undefined {
   for (const [entry] of matches.slice(c.req.routeIndex + 1) as [[Handler]][]) {
     if (!watched.has(entry[0])) watched.add((entry[0] = new Proxy(entry[0], { apply: callWatched })))
   }
-  const handlers: Handlers = { running: new Set() }
+  const handlers: Handlers = { running: new Set(), headerNames: watchHeaders(c) }
   watching.set(c, [...(watching.get(c) ?? []), handlers])
   return handlers
+}
+
+/** watchHeaders collects the names that c.header gets. A timeout shares the handler's context, so its response has those headers, too. */
+function watchHeaders(c: Context): Set<string> {
+  const names = new Set<string>()
+  const { header } = c
+  c.header = (name: string, ...rest: unknown[]) => {
+    const isErrorHandlers = c.error !== undefined && !c.finalized
+    if (!isErrorHandlers) names.add(name.toLowerCase())
+    Reflect.apply(header, c, [name, ...rest])
+  }
+  return names
 }
 
 function callWatched(handler: Handler, self: unknown, args: Parameters<Handler>) {
@@ -96,7 +110,7 @@ function callWatched(handler: Handler, self: unknown, args: Parameters<Handler>)
 }
 
 /** recordLate holds the key until the handler has ended that a timeout has overtaken, and saves the handler's own response. */
-async function recordLate(handlers: Handlers, timeout: Response, recorder: Recorder) {
+async function recordLate(c: Context, handlers: Handlers, timeout: Response, recorder: Recorder) {
   const inherited = Object.fromEntries(timeout.headers) // c.json() copies them
   recorder.lapseAfter()
   while (handlers.running.size > 0) await Promise.all(handlers.running)
@@ -108,6 +122,10 @@ async function recordLate(handlers: Handlers, timeout: Response, recorder: Recor
     recorder.omitBody()
     return recorder.finish()
   }
+  for (const name of handlers.headerNames) delete inherited[name]
+  // Earlier middleware may have compressed the timeout's response by now. The recorder finds out whose encoding it is.
+  delete inherited["content-encoding"]
+  recorder.encodingOfTimeout = c.res.headers.get("content-encoding") ?? undefined
   try {
     const reader = (await record(async () => late, recorder, inherited)).body?.getReader()
     while (recorder.keepsBody && (await reader?.read())?.value);

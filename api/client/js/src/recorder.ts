@@ -4,7 +4,7 @@ import type { FailureRule } from "./failure-rule.js"
 import { bytesOfField, withBytes } from "./headers.js"
 import type { Identity } from "./identity.js"
 import type { Lock } from "./lock.js"
-import { unsavedHeaders, type Fields } from "./replay.js"
+import { isEncoded, unsavedHeaders, type Fields } from "./replay.js"
 import type { Result } from "./result.js"
 import { after } from "./time.js"
 import { saveFirstAccepted } from "./value.js"
@@ -33,6 +33,8 @@ export class Recorder {
   timedOut = false
   /** Says that the handler's own response has replaced a timeout's, whose remaining bytes must not be recorded. */
   restarted = false
+  /** The Content-Encoding of a timeout's response, which the framework may have copied to the handler's. */
+  encodingOfTimeout?: string
   /** Returns the bytes with which a header leaves. */
   bytesOfField: (value: string, name: string) => Uint8Array = bytesOfField
   readonly #lock: Lock
@@ -146,8 +148,16 @@ export class Recorder {
 
   /** #save saves less and less until the cluster accepts it, so that the handler never runs again for a limit's sake. */
   async #save() {
+    if (this.encodingOfTimeout) await this.#dropCopiedEncoding(this.encodingOfTimeout)
     const whole = await this.#request.whole?.(this.#status < 400 ? "some" : "none")
     await saveFirstAccepted((result) => this.#lock.complete(result), this.#results(whole ? { "syllecta-request": whole } : {}))
+  }
+
+  /** #dropCopiedEncoding looks at the body, because the handler may have chosen the same encoding itself. */
+  async #dropCopiedEncoding(coding: string) {
+    if (!this.#chunks || this.#headers["content-encoding"] !== coding) return
+    const isOwn = await isEncoded(concat(this.#chunks), coding)
+    if (!isOwn) delete this.#headers["content-encoding"]
   }
 
   *#results(request: Fields): Generator<Result> {

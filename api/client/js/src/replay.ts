@@ -58,6 +58,16 @@ function accepts(acceptEncoding: string, coding: string): boolean {
   return item !== undefined && !/;\s*q\s*=\s*0(\.0*)?\s*(;|$)/i.test(item)
 }
 
+/** isEncoded reports whether a body really has the given content coding. */
+export async function isEncoded(body: Bytes, coding: string): Promise<boolean> {
+  try {
+    await decode(body, codingOf(coding))
+    return true
+  } catch (error) {
+    return error instanceof RangeError // valid, but too large
+  }
+}
+
 type Decompress = (body: Bytes, options: { maxOutputLength: number }, done: (error: Error | null, result: Bytes) => void) => void
 
 /** decode rejects if the body is broken or too large, or if the runtime does not know the coding. */
