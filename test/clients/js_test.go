@@ -54,7 +54,7 @@ func TestTypeScript(t *testing.T) {
 	suites := []string{"imports", "client", "batch", "http", "hooks", "once", "failures", "timing", "faults", "middleware", "adapters", "testing"}
 	suites = append(suites, "observer", "opentelemetry", "overload", "connections")
 	if *runtimes {
-		suites = append(suites, "runtimes", "nestjs", "workers", "deno")
+		suites = append(suites, "runtimes", "nestjs", "workers", "workerd", "deno")
 	}
 	if *install {
 		suites = append(suites, "package")

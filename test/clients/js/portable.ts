@@ -1,5 +1,7 @@
 // Checks that need nothing of Node, so that each runtime can run them.
 import { Hono } from "hono"
+import { compress } from "hono/compress"
+import { timeout } from "hono/timeout"
 import { Final, Syllecta, type ClientOptions } from "syllecta"
 import { guard } from "syllecta/agents"
 import { idempotency } from "syllecta/hono"
@@ -51,6 +53,37 @@ export async function checkPortable(options: ClientOptions) {
   const patch = (last: string) => app.request("/", { method: "PATCH", headers: { "idempotency-key": "long" }, body: "a".repeat(1_200_000) + last })
   await (await patch("a")).arrayBuffer()
   expect([await (await patch("a")).text(), (await patch("b")).status], ["1200001 4", 422])
+
+  await checkLateStream(syllecta, scope)
+}
+
+/** checkLateStream lets a handler respond with strings and buffers, after the response of its timeout has been compressed. */
+async function checkLateStream(syllecta: Syllecta, scope: string) {
+  let proceed!: () => void
+  const timedOut = new Promise<void>((resolve) => (proceed = resolve))
+  const app = new Hono().use(compress(), idempotency(syllecta, { scope, principal: () => "alice", waitMs: 60_000 }))
+  app.onError((_, c) => c.text("too slow", 504))
+  app.post("/", timeout(1), async (c) => {
+    await timedOut
+    c.header("location", "/late")
+    return c.body(new ReadableStream({
+      start(controller) {
+        controller.enqueue("te")
+        controller.enqueue(new TextEncoder().encode("xt").buffer)
+        controller.close()
+      },
+    }))
+  })
+  const send = (encoding: string) => app.request("/", { method: "POST", headers: { "idempotency-key": "late", "accept-encoding": encoding } })
+
+  const first = await send("gzip")
+  expect(first.headers.get("content-encoding"), "gzip")
+  await first.arrayBuffer()
+  proceed()
+
+  const retry = await send("identity")
+  expect(await retry.text(), "text")
+  expect(retry.headers.get("location"), "/late")
 }
 
 export const worker = { test: (_: unknown, env: ClientOptions) => checkPortable(env) }

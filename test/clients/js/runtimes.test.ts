@@ -2,11 +2,11 @@
 import assert from "node:assert/strict"
 import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
-import { cpSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { createServer } from "node:net"
-import { resolve } from "node:path"
+import { dirname, resolve } from "node:path"
 import { test } from "node:test"
-import { newKey, post, until } from "./fixtures.js"
+import { newKey, post, until, untilState } from "./fixtures.js"
 
 const bin = (name: string) => resolve("runtimes/node_modules/.bin", name)
 const run = (cwd: string, file: string, ...args: string[]) => execFileSync(file, args, { cwd, encoding: "utf8", stdio: "pipe" })
@@ -49,12 +49,47 @@ test("workerd, without the APIs of Node", () => {
   }
 })
 
-test("the README's route in Next.js", async (t) => {
+/** nextFiles returns the files of a Next.js app that follows the README's advice, or ignores it. */
+function nextFiles(): Record<string, string> {
+  const readme = readFileSync("../../../api/client/js/README.md", "utf8")
+  const [, redirecting] = /```js\n([^]*?)```/.exec(readme)!
+  const imports = `import { redirect } from "next/navigation"
+    import { connection } from "next/server"
+    import { idempotency } from "syllecta/fetch"
+    import { carrier, getClient, userOf } from "../shop.js"`
+  const route = (body: string) => `${imports}
+    export async function POST(request) {
+      const order = { id: request.headers.get("idempotency-key") }
+      ${body}
+    }`
+  return {
+    "shop.js": `import { Syllecta } from "syllecta"
+      let receipts = 0
+      export const getClient = () => new Syllecta()
+      export const userOf = () => "alice"
+      export const carrier = { book: async () => ({ receipt: ++receipts }) }`,
+    "layout.js": "export default ({ children }) => <html><body>{children}</body></html>",
+    "state/page.js": `${imports}
+      export default async function Page() {
+        await connection()
+        return <p>{(await getClient().get("pages", "none")).state}</p>
+      }`,
+    "outside/route.js": route(redirecting),
+    "inside/route.js": route(`await getClient().once("book-shipment", order.id, () => redirect("/orders"))`),
+    "text/route.js": route(`const respond = () => new Response(ReadableStream.from(["te", "xt"]))
+      return idempotency(getClient(), { scope: "text", principal: userOf }, respond)(request)`),
+  }
+}
+
+test("the README's route in Next.js, built without an API key", async (t) => {
   const site = "runtimes/site"
   rmSync(site, { recursive: true, force: true })
   cpSync("dist/copied/readme-next.js", `${site}/app/shipments/route.js`)
-  cpSync("dist/shop.js", `${site}/app/shop.js`)
-  run(site, bin("next"), "build")
+  for (const [name, code] of Object.entries(nextFiles())) {
+    mkdirSync(dirname(`${site}/app/${name}`), { recursive: true })
+    writeFileSync(`${site}/app/${name}`, code)
+  }
+  execFileSync(bin("next"), ["build"], { cwd: site, encoding: "utf8", stdio: "pipe", env: { ...process.env, SYLLECTA_API_KEY: undefined } })
   const next = spawn(bin("next"), ["start", "--hostname=127.0.0.1", "--port=0"], { cwd: site })
   t.after(() => next.kill("SIGKILL"))
   let output = ""
@@ -63,4 +98,27 @@ test("the README's route in Next.js", async (t) => {
   const [url, key] = [`${/http:[/\d.:]+/.exec(output)}/shipments`, newKey()]
   for (const response of [await post(url, key), await post(url, key)]) assert.deepEqual(await response.json(), { receipt: 1 })
   assert.equal((await post(url, key, { body: "{}" })).status, 422)
+  const { origin } = new URL(url)
+
+  await t.test("a page reads a record", async () => {
+    const page = await fetch(`${origin}/state`)
+    assert.match(await page.text(), /<p>absent<\/p>/)
+  })
+
+  await t.test("a stream of strings reaches the first caller and a retry", async () => {
+    for (const replayed of [null, "true"]) {
+      const response = await post(`${origin}/text`, key)
+      assert.equal(await response.text(), "text")
+      assert.equal(response.headers.get("idempotent-replayed"), replayed)
+    }
+  })
+
+  for (const [place, state] of Object.entries({ outside: "completed", inside: "absent" })) {
+    await t.test(`redirect() ${place} once leaves the record ${state}`, async () => {
+      const order = newKey()
+      const response = await post(`${origin}/${place}`, order, { redirect: "manual" })
+      assert.equal(response.status, 307)
+      await untilState("book-shipment", order, state)
+    })
+  }
 })

@@ -1,5 +1,5 @@
 import type { Syllecta } from "./client.js"
-import { Gate, type IdempotencyOptions } from "./middleware.js"
+import { Gate, type IdempotencyOptions, type WorkerContext } from "./middleware.js"
 import { incomingOf, peek, record, responseOf } from "./web.js"
 
 export type { IdempotencyOptions }
@@ -11,10 +11,13 @@ export function idempotency<Req extends Request, Rest extends unknown[]>(
   handler: (request: Req, ...rest: Rest) => Response | Promise<Response>,
 ): (request: Req, ...rest: Rest) => Promise<Response> {
   const gate = new Gate(syllecta, options)
-  return async (request, ...rest) =>
-    gate.enter(request, incomingOf(request, () => peek(request, (copy) => (request = copy))), ({ response, recorder }) => {
+  return async (request, ...rest) => {
+    const incoming = incomingOf(request, () => peek(request, (copy) => (request = copy)))
+    const contextOf = () => rest[1] as WorkerContext | undefined // a Worker gets request, env and ctx
+    return gate.enterAndKeepAlive(request, incoming, contextOf, ({ response, recorder }) => {
       if (response) return responseOf(response)
       if (!recorder) return handler(request, ...rest)
       return record(async () => handler(request, ...rest), recorder)
     })
+  }
 }

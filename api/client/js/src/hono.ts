@@ -12,7 +12,8 @@ export function idempotency<E extends Env = any>(syllecta: Syllecta, options: Id
   const gate = new Gate(syllecta, options)
   return async (c, next) => {
     shareKeys(c, c.req.raw) // a handler may pass the request to another app
-    return gate.enter(c, incomingOf(c.req.raw, () => bodyOf(c)), (entry) => admit(c, next, entry))
+    const incoming = incomingOf(c.req.raw, () => bodyOf(c))
+    return gate.enterAndKeepAlive(c, incoming, () => c.executionCtx, (entry) => admit(c, next, entry))
   }
 
   async function admit(c: Context<E>, next: Next, { response, recorder }: Entry): Promise<Response | void> {
@@ -32,7 +33,7 @@ export function idempotency<E extends Env = any>(syllecta: Syllecta, options: Id
     })
     const first = await ran.catch(() => undefined)
     if (first && mayBeTimeout(first.status)) {
-      if (handlers?.running.size || handlers?.late) return keepAlive(c, recordLate(c, handlers, first, recorder))
+      if (handlers?.running.size || handlers?.late) return void recordLate(c, handlers, first, recorder)
       if (!handlers && c.error && timeoutStatuses.includes(first.status)) return recorder.lapseAfter(0)
     }
     c.res = await record(() => ran, recorder, earlier)
@@ -132,14 +133,5 @@ async function recordLate(c: Context, handlers: Handlers, timeout: Response, rec
     await reader?.cancel()
   } catch {
     // The client has its response, and record has dealt with the lock.
-  }
-}
-
-/** keepAlive tells a Worker that work goes on after the response. */
-function keepAlive(c: Context, work: Promise<void>) {
-  try {
-    c.executionCtx.waitUntil(work)
-  } catch {
-    // Other runtimes have no such context, and need none.
   }
 }

@@ -72,6 +72,9 @@ export interface IdempotencyOptions<Req> extends Pick<ClaimOptions, "leaseMs" | 
 /** Entry has a response to send, or a recorder for the handler's. With neither, the request just passes. */
 export type Entry = { response?: Outgoing; recorder?: Recorder }
 
+/** WorkerContext is the ctx of a Cloudflare Worker. */
+export type WorkerContext = { waitUntil?(work: Promise<unknown>): void }
+
 /** Gate decides whether a handler runs. */
 export class Gate<Req extends object> {
   readonly #syllecta: Syllecta
@@ -101,6 +104,32 @@ export class Gate<Req extends object> {
   async enter<T>(request: Req, incoming: Incoming, proceed: (entry: Entry) => T | Promise<T>): Promise<T> {
     const entry = await this.#decide(request, incoming, async (recorder) => proceed({ recorder }))
     return "begun" in entry ? entry.begun : proceed(entry)
+  }
+
+  /**
+   * enterAndKeepAlive is enter for a runtime that may be a Worker. A Worker stops when its caller disconnects or has a response, but
+   * a retry needs the saved response. So the context waits for the claim, the handler, its stream, and a save that has to be repeated.
+   */
+  enterAndKeepAlive<T>(request: Req, incoming: Incoming, contextOf: () => WorkerContext | undefined, proceed: (entry: Entry) => T | Promise<T>): Promise<T> {
+    const hasKey = this.protects(incoming.method) && incoming.header("idempotency-key") !== undefined
+    if (!hasKey) return this.enter(request, incoming, proceed)
+
+    let recorder: Recorder | undefined
+    const responding = this.enter(request, incoming, (entry) => {
+      recorder = entry.recorder
+      return proceed(entry)
+    })
+    const untilSaved = async () => {
+      await Promise.allSettled([responding])
+      await recorder?.ended
+      await this.#syllecta.flush()
+    }
+    try {
+      contextOf()?.waitUntil?.(untilSaved())
+    } catch {
+      // Hono throws in other runtimes, which have no such context, and need none.
+    }
+    return responding
   }
 
   async #decide<T>(request: Req, incoming: Incoming, begin: (recorder: Recorder) => T): Promise<Entry | { begun: T }> {

@@ -9,7 +9,7 @@ import type { Result } from "./result.js"
 import { after } from "./time.js"
 import { saveFirstAccepted } from "./value.js"
 
-const maxBodyBytes = 256 << 10
+export const maxBodyBytes = 256 << 10
 /** How long a lease is renewed for a response that nobody waits for. Node does not say when a handler has given up. */
 const maxUnattendedMs = 600_000
 /** How long a response may take to end after its client has left. The client's retry will want it whole. */
@@ -37,6 +37,8 @@ export class Recorder {
   encodingOfTimeout?: string
   /** Returns the bytes with which a header leaves. */
   bytesOfField: (value: string, name: string) => Uint8Array = bytesOfField
+  /** Is fulfilled when the lock has ended or is left to lapse. */
+  readonly ended: Promise<void>
   readonly #lock: Lock
   readonly #request: Identity
   readonly #failures: FailureRule
@@ -59,7 +61,12 @@ export class Recorder {
     this.#request = request
     this.#failures = failures
     this.#report = report
-    this.#onEnd = onEnd
+    this.ended = new Promise((resolve) => {
+      this.#onEnd = () => {
+        resolve()
+        onEnd()
+      }
+    })
   }
 
   /** head notes status and headers. It leaves out what earlier middleware has set, such as a request's id: that runs again. */

@@ -3,12 +3,15 @@ import { bytesOfChunk, concat, readAtLeast, type Chunk } from "./bytes.js"
 import { startBytes } from "./canonical.js"
 import { Rest, type Body, type Incoming } from "./identity.js"
 import { shareKeys } from "./middleware.js"
-import { graceMs, type Recorder } from "./recorder.js"
+import { inWorker } from "./plain.js"
+import { graceMs, maxBodyBytes, type Recorder } from "./recorder.js"
 import type { Fields, Outgoing } from "./replay.js"
 import { after } from "./time.js"
 
 /** Every body is a stream here. One that takes longer than this is passed on while it grows. */
 const maxBufferMs = 100
+/** A Worker neither reads nor cancels the response to a caller who has left. So we read ahead, as much as can be saved. */
+const readAhead: QueuingStrategy<Uint8Array> = { highWaterMark: maxBodyBytes + 1, size: (chunk) => Math.max(1, chunk.length) }
 
 export function incomingOf(request: Request, body: Incoming["body"]): Incoming {
   const { pathname, search } = new URL(request.url)
@@ -165,5 +168,5 @@ async function recordBody(reader: ReadableStreamDefaultReader<Uint8Array>, recor
       }
       await Promise.all([recorder.finish(), reader.cancel(reason)])
     },
-  })
+  }, inWorker ? readAhead : undefined)
 }
