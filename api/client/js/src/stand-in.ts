@@ -42,10 +42,6 @@ export class StandIn extends Transport {
     super({ servers: server, apiKey: randomHex(32), caFile: "" })
   }
 
-  override get batches(): boolean {
-    return false
-  }
-
   override async call<T>({ method, path, body, signal }: Call): Promise<Reply<T>> {
     signal?.throwIfAborted()
     try {

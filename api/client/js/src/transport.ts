@@ -100,11 +100,6 @@ export class Transport {
     return { apiKey: this.#apiKey, origins: this.#origins }
   }
 
-  /** batches reports whether operations can travel together at present. */
-  get batches(): boolean {
-    return this.#batcher.active
-  }
-
   /** pause waits between two claims of a record. It returns how much more of the wait has passed, which only a fake can tell. */
   pause(_id: { scope: string; key: string }, ms: number, _leftMs: number, signal?: AbortSignal): Promise<number> {
     return sleep(ms, signal).then(() => 0)
