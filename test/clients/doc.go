@@ -67,7 +67,8 @@
 //
 // The payer runs the recipes of docs/PAYMENTS.md and docs/tasks/reconcile.md through Stripe's SDK, against the mock at STRIPE_URL.
 // It listens on a free port of 127.0.0.1, and prints its URL as the first line. Each POST request is a click on "Pay". With
-// "isReturn", it is the return page or the webhook instead. The shop's database, carrier and mail service are at BACKEND_URL.
+// "isReturn", it is the return page, the webhook or a periodic job instead. The shop's database, carrier and mail service are at
+// BACKEND_URL.
 //
 //	{"example":"intent","order":"o","customer":"cus_o","amount":4200,"card":"o_visa_1","searchLagMs":"80000"}
 //	{"result":"paid","detail":"pi_0"}

@@ -34,7 +34,7 @@ type click struct {
 	Customer string `json:"customer"`
 	Amount   int64  `json:"amount"`
 	Card     string `json:"card"`
-	IsReturn bool   `json:"isReturn"` // the payer calls fulfill or finish instead of pay
+	IsReturn bool   `json:"isReturn"` // the payer calls fulfill, finish or bookPayment instead of pay
 	// SearchLagMs is a string, so that it can be "NaN". If it is empty, the adapter lacks the value.
 	SearchLagMs string `json:"searchLagMs"`
 }
@@ -174,12 +174,16 @@ func (c *customer) clickInto(f fault, kind, want string) {
 	c.failedOffers = append(c.failedOffers, c.offers[len(c.offers)-1])
 }
 
-// finish is the customer's return from 3-D Secure, or Stripe's webhook.
+// finish is the customer's return from 3-D Secure, Stripe's webhook, or a run of the shop's periodic job.
 func (c *customer) finish(want string) {
 	c.t.Helper()
+	c.check(c.payer.post(c.t.Context(), c.returnRequest()), want)
+}
+
+func (c *customer) returnRequest() click {
 	request := c.request("")
 	request.IsReturn = true
-	c.check(c.payer.post(c.t.Context(), request), want)
+	return request
 }
 
 func (c *customer) keepClicking() {

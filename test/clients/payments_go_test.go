@@ -141,6 +141,8 @@ func runClick(ctx context.Context, c *syllecta.Client, request click) (string, e
 		return checkOutAndFulfill(ctx, request)
 	case request.Example == oneIntent:
 		return payAndFulfill(ctx, request)
+	case request.IsReturn && request.Example == reconciles:
+		return lookup.BookPayment(ctx, provider, order.ID)
 	case request.IsReturn:
 		return bankkeys.Finish(ctx, bankkeys.Order(order))
 	case request.Example == withKeys:

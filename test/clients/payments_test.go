@@ -204,10 +204,15 @@ var paymentCases = []paymentCase{
 	}},
 }
 
-// TestPaymentExamples runs the recipes with the leases that the pages show. Its stories mostly wait, so all of them run at once.
+// TestPaymentExamples runs the recipes with the leases that the pages show.
 func TestPaymentExamples(t *testing.T) {
 	testcluster.Nightly(t)
 	t.Parallel()
+	runPaymentCases(t, slices.Concat(paymentCases, intentCases, sessionCases, lookupCases))
+}
+
+// runPaymentCases runs the stories in each language. They mostly wait, so all of them run at once.
+func runPaymentCases(t *testing.T, cases []paymentCase) {
 	tn := newTenant(t)
 	stripe := startStripe(t)
 	var stories sync.WaitGroup
@@ -217,7 +222,7 @@ func TestPaymentExamples(t *testing.T) {
 		}
 		s := &shop{tenant: tn, language: l.name, stripe: stripe, backend: startBackend(t)}
 		shared := s.startPayer(t)
-		for _, c := range slices.Concat(paymentCases, intentCases, sessionCases, lookupCases) {
+		for _, c := range cases {
 			for _, example := range c.examples {
 				stories.Go(func() {
 					t.Run(l.name+"/"+example+"/"+c.name, func(t *testing.T) {

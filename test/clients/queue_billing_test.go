@@ -34,10 +34,11 @@ type fakeBilling struct {
 	first      firstCharge
 	hangingPID chan int // receives the process id of the worker whose charge hangs
 
-	mu        sync.Mutex // guards the following fields
-	paidWith  string
-	payments  []billedPayment
-	chargedAt []time.Time // the time of each charge request
+	mu          sync.Mutex // guards the following fields
+	paidWith    string
+	failedMarks int // how many more calls of markPaid fail
+	payments    []billedPayment
+	chargedAt   []time.Time // the time of each charge request
 }
 
 // serveBillings serves the fakes, which are given by their order's id, until the test ends. It returns their URL.
@@ -61,10 +62,7 @@ func (b *fakeBilling) addRoutes(t *testing.T, mux *http.ServeMux, order string) 
 	}
 	handle("is-paid", func(*http.Request) any { return b.paidWith != "" })
 	handle("find-payments", func(*http.Request) any { return b.findPaymentsLocked() })
-	handle("mark-paid", func(r *http.Request) any {
-		b.paidWith = r.FormValue("payment")
-		return nil
-	})
+	mux.HandleFunc("POST /mark-paid/"+order, b.serveMarkPaid)
 	mux.HandleFunc("POST /charge/"+order, func(w http.ResponseWriter, r *http.Request) {
 		paymentID, isFirst := b.charge()
 		switch {
@@ -77,6 +75,18 @@ func (b *fakeBilling) addRoutes(t *testing.T, mux *http.ServeMux, order string) 
 			w.WriteHeader(b.first.response)
 		}
 	})
+}
+
+func (b *fakeBilling) serveMarkPaid(w http.ResponseWriter, r *http.Request) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.failedMarks > 0 {
+		b.failedMarks--
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return
+	}
+	b.paidWith = r.FormValue("payment")
+	json.NewEncoder(w).Encode(nil)
 }
 
 func (b *fakeBilling) charge() (paymentID string, isFirst bool) {

@@ -39,6 +39,8 @@ type chargeCase struct {
 	first firstCharge
 	// paidWith is a payment that the order's row already shows. Syllecta has no record of it, as after the TTL.
 	paidWith string
+	// failedMarks is how often the database rejects markPaid before it recovers.
+	failedMarks int
 
 	wantFailure  string // a part of the job's error, or empty if the job must complete
 	wantPayments int
@@ -63,6 +65,10 @@ var survivedCharges = []chargeCase{
 	{
 		order: "504-after-a-failed-payment", first: firstCharge{status: "failed", response: http.StatusGatewayTimeout},
 		wantPayments: 2, wantPaidWith: "payment-2",
+	},
+	{
+		order: "database-down-after-the-charge", first: firstCharge{status: "succeeded", response: http.StatusGatewayTimeout},
+		failedMarks: 2, wantPayments: 1, wantPaidWith: "payment-1",
 	},
 	{order: "declined", first: firstCharge{status: "failed", response: http.StatusPaymentRequired}, wantFailure: "declined", wantPayments: 1},
 	{order: "already-paid", paidWith: "earlier-payment", wantPaidWith: "earlier-payment"},
@@ -113,7 +119,7 @@ func (q chargeQueue) check(t *testing.T) {
 	billings := map[string]*fakeBilling{}
 	for _, c := range q.cases {
 		orders = append(orders, c.order)
-		billings[c.order] = &fakeBilling{first: c.first, paidWith: c.paidWith, hangingPID: make(chan int, 1)}
+		billings[c.order] = &fakeBilling{first: c.first, paidWith: c.paidWith, failedMarks: c.failedMarks, hangingPID: make(chan int, 1)}
 	}
 	tn := newTenant(t)
 	env := []string{"env", "REDIS_URL=" + startRedis(t, tn), "BILLING_URL=" + serveBillings(t, billings)}

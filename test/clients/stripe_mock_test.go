@@ -29,6 +29,7 @@ const (
 	earlyServerError fault = "a 500 before the charge"
 
 	limitedCancel fault = "a 429 to a cancellation" // meets no other request
+	limitedSearch fault = "a 429 to a search"       // meets no other request
 
 	// With these faults, the request is executed.
 	gatewayPage  fault = "a 504"
@@ -369,6 +370,10 @@ func (m *stripeMock) search(w http.ResponseWriter, r *http.Request) {
 	query := orderInQuery.FindStringSubmatch(r.FormValue("query"))
 	if query == nil {
 		invalidRequest("", "query", "The mock does not know this query.").write(w)
+		return
+	}
+	if m.faultOf(query[1]) == limitedSearch {
+		refusalsBeforeKey[rateLimit].write(w)
 		return
 	}
 	found := m.visiblePayments(query[1])

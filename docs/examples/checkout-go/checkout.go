@@ -78,3 +78,17 @@ func Pay(ctx context.Context, client *syllecta.Client, bank Bank, order Order) (
 		syllecta.AmbiguousLease(ambiguousLease),
 		syllecta.TTL(30*24*time.Hour))
 }
+
+// BookPayment calls markPaid if the bank shows a charge for the order, and reports whether the order was marked. Call it from the
+// bank's webhook and from a periodic job, because a customer may never retry. It does not charge or touch the lock, so it is safe
+// while Pay runs.
+func BookPayment(ctx context.Context, bank Bank, orderID string, markPaid func(Receipt) error) (bool, error) {
+	receipt, found, err := bank.FindCharge(ctx, orderID)
+	if err != nil || !found {
+		return false, err
+	}
+	if err := markPaid(receipt); err != nil {
+		return false, err
+	}
+	return true, nil
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -57,6 +58,27 @@ func TestTheWorkerDiedBeforeTheChargeAndTheRetryCharges(t *testing.T) {
 	fake.Crash(clienttest.BeforeWork, func() { Pay(t.Context(), fake.Client, bank, order) })
 	fake.Advance(bank.searchLag)
 	payOnce(t, fake, bank)
+}
+
+func TestAChargeIsBookedWithoutARetry(t *testing.T) {
+	fake, bank := setUp(t)
+	var marked []Receipt
+	markPaid := func(receipt Receipt) error {
+		marked = append(marked, receipt)
+		return nil
+	}
+	if booked, err := BookPayment(t.Context(), bank, order.ID, markPaid); booked || err != nil {
+		t.Fatalf("before the charge: got %t (%v), want false", booked, err)
+	}
+	fake.Crash(clienttest.BeforeSave, func() { Pay(t.Context(), fake.Client, bank, order) })
+	if booked, err := BookPayment(t.Context(), bank, order.ID, markPaid); !booked || err != nil {
+		t.Fatalf("after the charge: got %t (%v), want true", booked, err)
+	}
+	if charges, err := bank.charges(); err != nil || !slices.Equal(marked, charges) {
+		t.Fatalf("marked %v as paid, want %v (%v)", marked, charges, err)
+	}
+	fake.Advance(lease)
+	payOnce(t, fake, bank) // a late retry still finds the charge
 }
 
 var errSearch = errors.New("the bank's search is down")

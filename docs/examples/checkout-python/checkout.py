@@ -1,5 +1,6 @@
 """Charges each order once."""
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
@@ -57,3 +58,16 @@ def pay(bank: Bank, order: Order) -> Receipt:
     if not bank.search_lag or bank.search_lag < timedelta(0):
         raise ValueError("the bank's search_lag must be above 0")
     return charge_once(bank, order)
+
+
+def book_payment(bank: Bank, order_id: str, mark_paid: Callable[[Receipt], None]) -> bool:
+    """Calls mark_paid if the bank shows a charge for the order, and returns whether it did.
+
+    Call it from the bank's webhook and from a periodic job, because a customer may never retry.
+    It does not charge or touch the lock, so it is safe while pay runs.
+    """
+    receipt = bank.find_charge(order_id)
+    if not receipt:
+        return False
+    mark_paid(receipt)
+    return True

@@ -3,8 +3,8 @@ from pathlib import Path
 from unittest import mock
 
 import pytest
-from bank import LIMIT_CENTS, Bank, Declined
-from checkout import LEASE_SECONDS, Order, SearchMayLag, pay
+from bank import LIMIT_CENTS, Bank, Declined, Receipt
+from checkout import LEASE_SECONDS, Order, SearchMayLag, book_payment, pay
 from syllecta import FingerprintMismatch
 from syllecta.testing import FakeSyllecta
 
@@ -53,6 +53,17 @@ def test_the_worker_died_before_the_charge_and_the_retry_charges(fake_syllecta: 
         pay(bank, ORDER)
     fake_syllecta.advance(bank.search_lag.total_seconds())
     pay_once(bank)
+
+
+def test_a_charge_is_booked_without_a_retry(fake_syllecta: FakeSyllecta, bank: Bank) -> None:
+    marked: list[Receipt] = []
+    assert not book_payment(bank, ORDER.id, marked.append)
+    with fake_syllecta.crash("before_save"):
+        pay(bank, ORDER)
+    assert book_payment(bank, ORDER.id, marked.append)
+    assert marked == bank.charges()
+    fake_syllecta.advance(LEASE_SECONDS)
+    pay_once(bank)  # a late retry still finds the charge
 
 
 def test_nothing_is_charged_while_the_bank_cannot_tell(fake_syllecta: FakeSyllecta, bank: Bank) -> None:

@@ -5,7 +5,7 @@ import { join } from "node:path"
 import { afterEach, beforeEach, mock, test } from "node:test"
 import { FakeSyllecta } from "syllecta/testing"
 import { FileBank } from "./bank.js"
-import { CardDeclined, leaseMs, pay } from "./checkout.js"
+import { bookPayment, CardDeclined, leaseMs, pay, type Receipt } from "./checkout.js"
 
 const order = { id: "order-1", cents: 4200 }
 let syllecta: FakeSyllecta
@@ -51,6 +51,19 @@ test("the worker died before the charge, and the retry charges", async () => {
   await syllecta.crash("beforeWork", () => pay(syllecta, bank, order))
   await syllecta.advance(bank.searchLagMs)
   await payOnce()
+})
+
+test("a charge is booked without a retry", async () => {
+  const marked: Receipt[] = []
+  async function markPaid(receipt: Receipt): Promise<void> {
+    marked.push(receipt)
+  }
+  assert.equal(await bookPayment(bank, order.id, markPaid), false)
+  await syllecta.crash("beforeSave", () => pay(syllecta, bank, order))
+  assert.equal(await bookPayment(bank, order.id, markPaid), true)
+  assert.deepEqual(marked, bank.charges())
+  await syllecta.advance(leaseMs)
+  await payOnce() // a late retry still finds the charge
 })
 
 test("nothing is charged while the bank cannot tell", async (t) => {

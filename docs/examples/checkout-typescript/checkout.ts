@@ -54,3 +54,14 @@ export async function pay(syllecta: Syllecta, bank: Bank, order: Order): Promise
     ttlSeconds: 30 * 86_400,
   })
 }
+
+/**
+ * bookPayment calls markPaid if the bank shows a charge for the order, and returns whether it did. Call it from the bank's webhook
+ * and from a periodic job, because a customer may never retry. It does not charge or touch the lock, so it is safe while pay runs.
+ */
+export async function bookPayment(bank: Bank, orderId: string, markPaid: (receipt: Receipt) => Promise<void>): Promise<boolean> {
+  const receipt = await bank.findCharge(orderId)
+  if (!receipt) return false
+  await markPaid(receipt)
+  return true
+}

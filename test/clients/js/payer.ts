@@ -8,7 +8,7 @@ import { bank, isCardDeclined } from "./bank.js"
 import { pay as confirm } from "./copied/payments-confirm.js"
 import { sessionFor } from "./copied/payments-create.js"
 import { fulfill, WrongAmount } from "./copied/payments-fulfill.js"
-import { NotCharged, pay as payWithLookup, type Provider, SearchMayLag } from "./copied/reconcile-reconcile.js"
+import { bookPayment, NotCharged, pay as payWithLookup, type Provider, SearchMayLag } from "./copied/reconcile-reconcile.js"
 import { CardRefused, finish, pay as keys, Unfinished } from "./copied/released-keys.js"
 import { respond } from "./copied/readme-workers.js"
 import { listen } from "./fixtures.js"
@@ -32,9 +32,12 @@ const adapter: Omit<Provider, "searchLagMs"> = {
   }),
 }
 
+function newProvider(searchLagMs: string): Provider {
+  return searchLagMs ? { ...adapter, searchLagMs: Number(searchLagMs) } : (adapter as Provider)
+}
+
 function reconcile(order: Order, card: string, searchLagMs: string): Promise<string> {
-  const provider = searchLagMs ? { ...adapter, searchLagMs: Number(searchLagMs) } : adapter
-  return payWithLookup(provider as Provider, order, card)
+  return payWithLookup(newProvider(searchLagMs), order, card)
 }
 
 /** fulfilled returns the id of the order's session or intent once the order is fulfilled. */
@@ -62,6 +65,11 @@ async function intent(order: Order, card: string): Promise<string | undefined> {
 type Example = (order: Order, card: string, searchLagMs: string) => Promise<string | undefined>
 const examples: Record<string, Example> = { session, intent, keys, reconcile, atMostOnce }
 
+function onReturn(example: string, order: Order, searchLagMs: string): Promise<string | undefined> {
+  if (example === "reconcile") return bookPayment(newProvider(searchLagMs), order.id)
+  return example === "keys" ? finish(order) : fulfilled(order)
+}
+
 function resultOf(error: unknown): string {
   if (error instanceof SyllectaError) return error.code
   if (error instanceof NotCharged) return resultOf(error.cause)
@@ -75,8 +83,7 @@ function resultOf(error: unknown): string {
 async function run({ example, order: id, customer, amount, card, isReturn, searchLagMs }: Click) {
   const order = { id, customer, amount }
   try {
-    const onReturn = example === "keys" ? finish : fulfilled
-    const detail = isReturn ? await onReturn(order) : await examples[example](order, card, searchLagMs)
+    const detail = isReturn ? await onReturn(example, order, searchLagMs) : await examples[example](order, card, searchLagMs)
     return { result: detail ? "paid" : "unpaid", detail }
   } catch (error) {
     if (error instanceof OpenSession) return { result: "redirected", detail: error.message }

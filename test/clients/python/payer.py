@@ -155,6 +155,8 @@ def handle(click: dict[str, Any]) -> str | None:
         return check_out_and_fulfill(order, click)
     if click["example"] == "intent":
         return pay_and_fulfill(order, click)
+    if click["isReturn"] and click["example"] == "reconcile":
+        return lookup.book_payment(new_provider(click["searchLagMs"]), order.id)
     if click["isReturn"]:
         return with_keys.finish(asdict(order))
     if click["example"] == "keys":

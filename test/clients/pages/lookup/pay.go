@@ -99,3 +99,18 @@ func lookUp(ctx context.Context, provider Provider, order Order, began time.Time
 	}
 	return "", false, nil
 }
+
+// BookPayment marks the order as paid if the lookup shows a charge, and returns the payment's id.
+// It returns "" if the lookup shows no charge yet.
+func BookPayment(ctx context.Context, provider Provider, orderID string) (string, error) {
+	payments, err := provider.FindPayments(ctx, orderID)
+	if err != nil {
+		return "", err
+	}
+	for _, payment := range payments {
+		if payment.Status == Succeeded {
+			return payment.ID, MarkPaid(ctx, orderID, payment.ID, payment.Amount)
+		}
+	}
+	return "", nil
+}
