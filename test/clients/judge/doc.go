@@ -28,6 +28,9 @@
 // A job with the field "withKeys" follows the recipe for Stripe of release 0.9.0. The field "fingerprint" is then the call's
 // own attempt, and the worker appends the attempt that it sends to the bank's URL, as the idempotency key.
 //
+// A job with the field "books" runs the booking step of docs/tasks/reconcile.md instead of `once`. The worker looks the order up
+// at the bank, and prints nothing unless it finds a charge.
+//
 // Workers print lines of JSON with the fields "event", "call" and "at". The field "at" is the wall clock in milliseconds. These
 // are the events:
 //
@@ -37,6 +40,7 @@
 //	finished     the work has its result, or the handler has written its whole response
 //	returned     the function `once` has returned; "value" is its return value
 //	failed       the function `once` has failed; "value" is the error's code or message
+//	booked       the booking step has marked the order as paid; "value" is the receipt
 //
 // Workers read the client's timeout from the environment variable JUDGE_TIMEOUT_MS, and the middleware's lease from
 // JUDGE_LEASE_MS. JUDGE_OPTIONS has the options that say how to treat failures. manual.go takes those options from the examples

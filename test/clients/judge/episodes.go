@@ -48,6 +48,9 @@ func (p *process) episodes(random *rand.Rand) []episode {
 				episode{"an HTML 504 before the charge", gatewayPage}, episode{"plain work that fails", fail},
 				episode{"new card tokens after a failure", changeTokens(withKeys, asking)})
 		}
+		if !s.serves && !s.released {
+			rest = append(rest, episode{"a customer who leaves", leave}, episode{"booking during a call", bookDuringCall})
+		}
 		if s.serves {
 			for _, shape := range []shape{binary, zeros, latin1, large, broken, short, stream, crashing} {
 				rest = append(rest, episode{string(shape), respond(shape)})
@@ -121,6 +124,7 @@ func (s *subject) trade(done <-chan struct{}) {
 		}
 		twice := random.IntN(3) == 0
 		retries := random.IntN(3)
+		o.leaves = retries == 0
 		select {
 		case <-done:
 			return

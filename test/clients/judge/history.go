@@ -36,6 +36,9 @@ const (
 	finished    kind = "finished"
 	cut         kind = "cut" // the proxy under test hung up while the service behind it was responding
 
+	// The booking step, which runs without the lock, observes this.
+	booked kind = "booked" // the order is marked as paid; the detail is the receipt
+
 	// The simulated bank, which the work calls, observes these.
 	rateLimited kind = "limited"   // the request got a 429, and was not executed
 	requested   kind = "requested" // a request for a charge has passed the rate limit
@@ -112,6 +115,8 @@ type story struct {
 	triesTwice    bool          // the second call must get a result (rule 9)
 	checksTime    bool          // the order has the recipe `timed`, so a charge may outlive its lease
 	replacesCards bool          // each call has a new card, and rule 10 applies
+	hasBooking    bool          // the recipe has a booking step, and rule 11 applies
+	leaves        bool          // the customer does not retry
 	// proxied says that the program under test is the proxy. The test then sees the work only if the request reaches the
 	// service behind that proxy.
 	proxied bool

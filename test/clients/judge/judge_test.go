@@ -134,6 +134,8 @@ func playAll(tr *trial, subjects []*subject) {
 	shaken := make(chan struct{})
 	together(func() { tr.shake(subjects); close(shaken) }, func() {
 		each(subjects, func(s *subject) {
+			stopBooking := s.startBooking()
+			defer stopBooking()
 			done := make(chan struct{})
 			together(func() { s.trade(done) }, func() {
 				together(s.a.play, s.b.play)

@@ -35,6 +35,7 @@ type order struct {
 	shape      shape
 	recipe     recipe
 	triesTwice bool // the caller is a queue that delivers the job only twice
+	leaves     bool // the customer does not come back after a failure, so only the booking step can mark the order as paid
 	// enforcesRule10 applies rule 10 to a recipe of an earlier release, which is known to break it.
 	enforcesRule10 bool
 }
@@ -102,6 +103,7 @@ type job struct {
 	SafeErrors  bool   `json:"safeErrors"`
 	AnyCard     bool   `json:"anyCard"`
 	WithKeys    bool   `json:"withKeys"`
+	Books       bool   `json:"books"`
 	LeaseMs     int64  `json:"leaseMs"`
 	WaitMs      int64  `json:"waitMs"`
 	BlockMs     int64  `json:"blockMs"`

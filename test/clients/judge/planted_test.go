@@ -115,6 +115,28 @@ func TestPlantedExampleIsFound(t *testing.T) {
 	})
 }
 
+// TestPlantedUnbookedChargeIsFound runs the lookup recipe of release 0.11.0, which has no booking step.
+func TestPlantedUnbookedChargeIsFound(t *testing.T) {
+	t.Chdir("..")
+	programs, err := plant(t, nil).programs()
+	must(t, err)
+	programs = slices.DeleteFunc(programs, func(p program) bool { return p.serves || p.failuresOnly })
+	run(t, 1, programs, func(_ *trial, subjects []*subject) {
+		each(subjects, func(s *subject) {
+			s.b.playEach(episode{"a customer who leaves", leave})
+			s.settle()
+			h, err := s.history()
+			if err != nil {
+				t.Errorf("%s: %v", s.name, err)
+				return
+			}
+			if !slices.ContainsFunc(h.violations(), func(v violation) bool { return v.rule == 11 }) {
+				t.Errorf("%s: got no violation of rule 11, want one", s.name)
+			}
+		})
+	})
+}
+
 // loseJob kills a worker, and redelivers its job once, with a wait that is shorter than the lease. It reports whether the checker objects.
 func loseJob(p *process, _ *rand.Rand) bool {
 	s := p.subject

@@ -28,7 +28,7 @@ type violation struct {
 // violation, or "" if there is none. Rule 6 is missing here because it concerns processes: the function recovers checks it.
 var keyRules = map[int]func(history, story) string{
 	1: beginsWithLease, 2: chargesOnce, 3: freesKey, 4: savesResult, 5: replaysWhole, 7: keepsLease, 8: releasesAfterFailure,
-	9: makesProgress, 10: sparesReplacedCard,
+	9: makesProgress, 10: sparesReplacedCard, 11: booksCharge,
 }
 
 func (h history) violations() (found []violation) {
@@ -134,7 +134,8 @@ func chargesOnce(h history, s story) string {
 			return fmt.Sprintf("the calls %s and %s returned different receipts", first.call, result.call)
 		}
 	}
-	if !s.atMostOnce && !s.has(returned) {
+	isRetried := !s.atMostOnce && !s.leaves
+	if isRetried && !s.has(returned) {
 		return fmt.Sprintf("no retry got a receipt, and the order was charged %d times", len(charges))
 	}
 	return ""

@@ -73,3 +73,21 @@ func (s story) wasSentBefore(call string, at moment) bool {
 		return hasBegun && start.at < at
 	})
 }
+
+// booksCharge checks rule 11: every charged order ends up paid, even if the customer never comes back. An order is paid once
+// a call has returned its receipt, or the booking step has found it. The check needs no time limit of its own, because the
+// checker waits up to recoveryTime for the last bookings.
+func booksCharge(_ history, s story) string {
+	if !s.hasBooking {
+		return ""
+	}
+	for _, booking := range s.all(booked) {
+		if _, isCharge := s.of(booking.detail, charged); !isCharge {
+			return fmt.Sprintf("call %s booked the receipt %q, which the ledger lacks", booking.call, booking.detail)
+		}
+	}
+	if s.has(charged) && !s.has(returned, booked) {
+		return "the card was charged, but the order stays unpaid"
+	}
+	return ""
+}

@@ -60,3 +60,26 @@ func TestRuleOfTwoCalls(t *testing.T) {
 		})
 	}
 }
+
+func TestRuleOfChargedOrders(t *testing.T) {
+	charge := on("a", 1, charged)
+	booking := event{at: sec(5), kind: booked, call: "b", detail: "a"}
+	for _, c := range []struct {
+		name        string
+		events      []event
+		isViolation bool
+	}{
+		{"nobody books the charge", []event{charge, on("a", 2, failed)}, true},
+		{"the booking step finds the charge", []event{charge, booking}, false},
+		{"a call returns the receipt", []event{charge, receipt("a")}, false},
+		{"a decline stays unpaid", []event{on("a", 1, declined)}, false},
+		{"a decline is booked", []event{on("a", 1, declined), booking}, true},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			got := keyRules[11](history{}, story{hasBooking: true, events: c.events})
+			if (got != "") != c.isViolation {
+				t.Errorf("got the violation %q, want one: %t", got, c.isViolation)
+			}
+		})
+	}
+}

@@ -12,7 +12,7 @@ import (
 
 // settle runs after the last injected fault. Some orders (test payments) have an unusual response, such as one with a binary
 // body. If such an order was charged, settle sends it once more, so that the response is replayed. settle also retries each
-// order that is not at-most-once, until the order is paid or the time is up.
+// order that is not at-most-once and whose customer has stayed, until the order is paid or the time is up.
 func (s *subject) settle() {
 	together(s.a.recover, s.b.recover)
 	s.customers.Wait()
@@ -23,7 +23,8 @@ func (s *subject) settle() {
 		if o.shape != plain && s.saw(o, charged) {
 			s.retry(o, 1, s.b)
 		}
-		if !o.atMostOnce && !s.saw(o, returned) {
+		isRetried := !o.atMostOnce && !o.leaves
+		if isRetried && !s.saw(o, returned) {
 			s.insist(o)
 		}
 	})
@@ -71,9 +72,13 @@ func (s *subject) history() (history, error) {
 	}
 }
 
-// mayStillChange reports whether a client still has to release the lock of an order, or to save its result. The story s has
-// the observations about that order.
+// mayStillChange reports whether a client still has to release the lock of an order, to save its result, or to book its
+// charge. The story s has the observations about that order.
 func (h history) mayStillChange(s story) bool {
+	awaitsBank := s.leaves && len(s.all(requested)) > len(s.all(charged, declined))
+	if awaitsBank || booksCharge(h, s) != "" {
+		return true
+	}
 	if freesKey(h, s) != "" || releasesAfterFailure(h, s) != "" {
 		return true
 	}

@@ -129,6 +129,7 @@ func (s *subject) place(name string, o order) order {
 	if o.atMostOnce || mayLackOptions {
 		o.recipe = noRecipe
 	}
+	o.leaves = o.leaves && o.recipe == asking
 	if o.lease == 0 {
 		o.lease = shortLease
 	}
@@ -143,6 +144,8 @@ func (s *subject) place(name string, o order) order {
 		triesTwice:    o.triesTwice,
 		checksTime:    o.recipe == timed,
 		replacesCards: o.recipe == asking || o.enforcesRule10,
+		hasBooking:    o.recipe == asking,
+		leaves:        o.leaves,
 		long:          o.long,
 		whole:         whole,
 		mustKeep:      o.shape == binary || o.shape == zeros || o.shape == latin1 || proxiedStream,

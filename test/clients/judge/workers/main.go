@@ -21,7 +21,7 @@ import (
 type job struct {
 	Call, Key, Bank, Fingerprint                string
 	AtMostOnce, Repeatable, SafeErrors, AnyCard bool
-	WithKeys                                    bool
+	WithKeys, Books                             bool
 	LeaseMs, BlockMs, CancelMs, GiveUpMs        int64
 	WaitMs                                      int64
 	FailStatus                                  int
@@ -53,11 +53,22 @@ func main() {
 		if err := json.Unmarshal(lines.Bytes(), &j); err != nil {
 			log.Fatal(err)
 		}
-		if os.Args[1] == "command" {
+		switch {
+		case j.Books:
+			go book(j)
+		case os.Args[1] == "command":
 			go runCommand(os.Args[2], j)
-		} else {
+		default:
 			go pay(client, j)
 		}
+	}
+}
+
+// book ignores a failed lookup, because the periodic job repeats it.
+func book(j job) {
+	found, err := askBank(context.Background(), http.MethodGet, j)
+	if err == nil && found.Receipt != "" {
+		say("booked", j, 0, found.Receipt)
 	}
 }
 

@@ -9,7 +9,7 @@ import { Syllecta, SyllectaError, type Finding, type Work } from "syllecta"
 
 type Job = Record<"call" | "key" | "bank" | "fingerprint", string> &
   Record<"leaseMs" | "waitMs" | "blockMs" | "cancelMs" | "giveUpMs" | "failStatus", number> &
-  Record<"atMostOnce" | "repeatable" | "safeErrors" | "anyCard" | "withKeys", boolean>
+  Record<"atMostOnce" | "repeatable" | "safeErrors" | "anyCard" | "withKeys" | "books", boolean>
 type Script = { receipt: string; status: number; headers: Record<string, string>; parts: string[]; pauseMs: number; abort: boolean; whole: boolean }
 
 class Declined extends Error {}
@@ -73,7 +73,17 @@ async function payWithKeys(job: Job, signal?: AbortSignal): Promise<string> {
   return send(job.fingerprint)
 }
 
+/** book ignores a failed lookup, because the periodic job repeats it. */
+async function book(job: Job): Promise<void> {
+  const found = await askBank("GET", job).catch(() => undefined)
+  if (found?.receipt) say("booked", job.call, 0, found.receipt)
+}
+
 function start(job: Job): void {
+  if (job.books) {
+    void book(job)
+    return
+  }
   const signal = job.cancelMs > 0 ? AbortSignal.timeout(job.cancelMs) : undefined
   const way = job.withKeys ? payWithKeys : once
   way(job, signal).then(

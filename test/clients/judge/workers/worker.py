@@ -128,6 +128,13 @@ async def get_receipt_async(job: Json) -> Any:
     return await once(sending(job, job["fingerprint"]), work_async, reconcile_async)
 
 
+def book(job: Json) -> None:
+    """Ignores a failed lookup, because the periodic job repeats it."""
+    with contextlib.suppress(OSError, RuntimeError):
+        if receipt := ask_bank("GET", job)["receipt"]:
+            say("booked", job["call"], value=receipt)
+
+
 def run(job: Json) -> None:
     with reporting(job):
         say("returned", job["call"], value=get_receipt(job))
@@ -244,7 +251,9 @@ loop.set_default_executor(ThreadPoolExecutor(100))
 threading.Thread(target=loop.run_forever, daemon=True).start()
 say("ready", "", value=serve(loop, sys.argv[2]) if sys.argv[1] == "serve" else "")
 for job in map(json.loads, sys.stdin.buffer):
-    if sys.argv[1] == "asyncio":
+    if job["books"]:
+        threading.Thread(target=book, args=[job]).start()
+    elif sys.argv[1] == "asyncio":
         running.append(asyncio.run_coroutine_threadsafe(run_async(job), loop))
     elif job["blockMs"]:
         one_thread.submit(run, job)
