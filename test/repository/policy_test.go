@@ -20,6 +20,8 @@ var commonImports = []string{"internal/ctxtime", "internal/fairshare", "internal
 
 // allowedImports lists the packages that each package may import, besides commonImports. Requests walk straight down and back up once.
 var allowedImports = map[string][]string{
+	"internal/assert":              {},
+	"internal/mdtest":              {},
 	"internal/ctxtime":             {},
 	"internal/fairshare":           {},
 	"internal/hostdial":            {},
@@ -105,7 +107,7 @@ var allowedImports = map[string][]string{
 	"test/webhooks":                {},
 	"test/internal/filesearch":     {"internal/goversion"},
 	"test/internal/harness":        {"api/openapicheck", "api/webhook", "test/internal/faults", "test/testcluster"},
-	"test/internal/balancer":       {"test/testcluster"},
+	"test/internal/balancer":       {"internal/mdtest", "test/testcluster"},
 	"test/internal/faults":         {"test/testcluster"},
 	"test/internal/history":        {},
 	"test/internal/senders":        {},
