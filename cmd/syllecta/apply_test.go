@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -16,11 +17,7 @@ func TestApplyTheManual(t *testing.T) {
 	testcluster.Long(t)
 	testcluster.NotUnderRace(t, "it only drives another program")
 	n := newOneNode(t)
-	page, err := os.ReadFile("../../docs/SETUP.md")
-	n.check(err)
-	block := func(language string) string {
-		return string(regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(page)[1])
-	}
+	page := mdtest.Read(t, "docs/SETUP.md")
 	save := func(text string) { n.check(os.WriteFile(filepath.Join(n.dir, "setup.toml"), []byte(text), 0o600)) }
 	defer n.start(n.example, "ready to use")()
 	n.env = append(n.env, "SYLLECTA_SERVER="+n.url, "SYLLECTA_ADMIN_TOKEN_FILE=secrets/admin-token",
@@ -41,25 +38,25 @@ func TestApplyTheManual(t *testing.T) {
 		return string(out)
 	}
 
-	save(block("toml"))
-	run(block("sh"), cli.ExitOK, "5 to create", "5 created", "create destination shop stripe/default crm")
+	save(page.Code("toml"))
+	run(page.Code("sh"), cli.ExitOK, "5 to create", "5 created", "create destination shop stripe/default crm")
 	audited := func() string { // the node adds an entry about itself at some time
 		all := run("syllecta audit list --json", cli.ExitOK, "destination.create")
 		return strings.Join(regexp.MustCompile(`"action":"(plan|tenant|key|source|destination)\.\w+"`).FindAllString(all, -1), " ")
 	}
 	before := audited()
-	save("\ufeff" + strings.ReplaceAll(block("toml"), "\n", "\r\n"))
+	save("\ufeff" + strings.ReplaceAll(page.Code("toml"), "\n", "\r\n"))
 	run("syllecta apply setup.toml", cli.ExitOK, "The cluster matches the file")
 
 	save(strings.NewReplacer("Blue", "Red", `plan = "gold"`, `plan = "gould"`, `"records:read"`, `"read"`, "https://crm", "ftp://crm",
-		`["customer.*"]`, `["a,b"]`, "STRIPE_WEBHOOK_SECRET", "UNSET").Replace(block("toml")))
+		`["customer.*"]`, `["a,b"]`, "STRIPE_WEBHOOK_SECRET", "UNSET").Replace(page.Code("toml")))
 	run("syllecta apply setup.toml", cli.ExitUsage, "setup.toml:9: plan \"gould\"", "did you mean gold?", "setup.toml:14: scopes[0]",
 		"setup.toml:18: an element of secrets refers to the environment variable UNSET", "setup.toml:24: callbackUrl", "setup.toml:25: eventTypes[0]", "5 errors")
 	if after := audited(); after != before {
 		t.Errorf("the audit log was\n%s\nand is\n%s", before, after)
 	}
 
-	save(block("toml"))
+	save(page.Code("toml"))
 	run("syllecta key generate --signing-secret > crm.signing; syllecta apply - < setup.toml", cli.ExitOK, "signingSecret: new value", "1 updated")
 }
 

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/internal/faults"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -18,13 +19,7 @@ import (
 // probeBlock returns the first code block in that language from the monitoring guide's section about the probe.
 func probeBlock(t *testing.T, language string) string {
 	t.Helper()
-	_, section, _ := strings.Cut(string(harness.ReadFile(t, "../../docs/tasks/monitor.md")), "\n## Probe from your service's machine\n")
-	_, block, _ := strings.Cut(section, "```"+language+"\n")
-	block, _, found := strings.Cut(block, "```")
-	if !found {
-		t.Fatalf("the guide has no %s block for the probe", language)
-	}
-	return block
+	return mdtest.Read(t, "docs/tasks/monitor.md").Section("Probe from your service's machine").Code(language)
 }
 
 // startNodeExporter exports the metrics in the files of dir, and returns its address.

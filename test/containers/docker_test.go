@@ -16,7 +16,7 @@ func TestDocker(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 0)
 	l.must(os.Symlink(current.dist(), filepath.Join(l.home, "dist")))
-	page := strings.Split(strings.TrimSpace(strings.Join(blocksOf(t, installPage, "sh")["Docker and Docker Compose"], "")), "\n")
+	page := strings.Split(strings.TrimSpace(strings.Join(commandsUnder(t, installPage, "Docker and Docker Compose"), "")), "\n")
 	if len(page) != 3 {
 		t.Fatalf("the page has the commands %q, want those to build, to run dev and to generate compose.yaml", page)
 	}

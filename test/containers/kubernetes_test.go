@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -30,7 +31,7 @@ func (l *lab) start(b *build) endpoint {
 // customise writes the page's example of kustomization.yaml, in which the operator has replaced some values.
 func (l *lab) customise(oldAndNew ...string) {
 	l.t.Helper()
-	example := blocksOf(l.t, kubernetesPage, "yaml")["Customize the manifests"][0]
+	example := mdtest.Read(l.t, kubernetesPage).Section("Customize the manifests").Code("yaml")
 	edited := strings.NewReplacer(oldAndNew...).Replace(example)
 	l.must(os.WriteFile(filepath.Join(l.home, "kustomization.yaml"), []byte(edited), 0o600))
 }
@@ -126,7 +127,7 @@ func TestKubernetesSetUpAndRestore(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 3)
 	service := l.start(current)
-	job := blocksOf(t, kubernetesPage, "yaml")["Apply a setup file"][0]
+	job := mdtest.Read(t, kubernetesPage).Section("Apply a setup file").Code("yaml")
 	l.must(os.WriteFile(filepath.Join(l.home, "job.yaml"), []byte(strings.ReplaceAll(job, "YOUR/IMAGE", current.image())), 0o600))
 	l.sh(`kubectl create configmap syllecta-setup --from-literal 'setup.toml=tenants = [{ slug = "billing" }]'
 		kubectl create secret generic syllecta-setup

@@ -7,15 +7,16 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 const (
-	installPage    = "../../docs/tasks/install.md"
-	kubernetesPage = "../../docs/KUBERNETES.md"
+	installPage    = "docs/tasks/install.md"
+	kubernetesPage = "docs/KUBERNETES.md"
 )
 
 var (
-	headingOrBlock = regexp.MustCompile("(?ms)^#+ ([^\n]*)|^```(\\w*)\n(.*?)^```\n")
 	// commentedBlock matches the indented lines with which a YAML file shows commands in its comments.
 	commentedBlock = regexp.MustCompile(`(?m)(^#   .*\n)+`)
 	commentMark    = regexp.MustCompile(`(?m)^#   `)
@@ -30,19 +31,18 @@ func contentOf(t *testing.T, file string) string {
 	return string(content)
 }
 
-// blocksOf returns a page's blocks in a language, by their heading.
-func blocksOf(t *testing.T, page, language string) map[string][]string {
+// commandsUnder returns the blocks of commands directly under a heading. A subsection is a recipe of its own.
+func commandsUnder(t *testing.T, page, heading string) (commands []string) {
 	t.Helper()
-	blocks := map[string][]string{}
-	heading := ""
-	for _, match := range headingOrBlock.FindAllStringSubmatch(contentOf(t, page), -1) {
-		if match[1] != "" {
-			heading = match[1]
-		} else if match[2] == language {
-			blocks[heading] = append(blocks[heading], match[3])
+	for _, block := range mdtest.Read(t, page).Blocks("sh") {
+		if block.Heading == heading {
+			commands = append(commands, block.Code)
 		}
 	}
-	return blocks
+	if len(commands) == 0 {
+		t.Fatalf("%s has no commands under %q", page, heading)
+	}
+	return commands
 }
 
 // commandsInComments returns the blocks of commands that the comments of a YAML file show.
@@ -57,10 +57,7 @@ func commandsInComments(yaml string) []string {
 // recipe returns the blocks of commands under a heading of the page for Kubernetes, with the name of the installed image.
 func (l *lab) recipe(heading string) []string {
 	l.t.Helper()
-	blocks := blocksOf(l.t, kubernetesPage, "sh")[heading]
-	if len(blocks) == 0 {
-		l.t.Fatalf("%s has no commands under %q", kubernetesPage, heading)
-	}
+	blocks := commandsUnder(l.t, kubernetesPage, heading)
 	for i, block := range blocks {
 		blocks[i] = strings.ReplaceAll(block, "YOUR/IMAGE", l.installed.image())
 	}
@@ -77,9 +74,9 @@ func (l *lab) follow(heading string) {
 
 func TestEveryRecipeHasATest(t *testing.T) {
 	tests := contentOf(t, "kubernetes_test.go") + contentOf(t, "kubernetes_losses_test.go")
-	for heading := range blocksOf(t, kubernetesPage, "sh") {
-		if !strings.Contains(tests, `("`+heading+`")`) {
-			t.Errorf("no test follows the commands under %q", heading)
+	for _, block := range mdtest.Read(t, kubernetesPage).Blocks("sh") {
+		if !strings.Contains(tests, `("`+block.Heading+`")`) {
+			t.Errorf("no test follows the commands under %q", block.Heading)
 		}
 	}
 }

@@ -2,21 +2,16 @@ package deploy
 
 import (
 	"os"
-	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 func TestScrapeConfig(t *testing.T) {
 	t.Parallel()
 	testcluster.Need(t, "promtool")
-	_, section, _ := strings.Cut(contentOf(t, "../../docs/KUBERNETES.md"), "\n## Prometheus\n")
-	_, block, _ := strings.Cut(section, "```yaml\n")
-	config, _, found := strings.Cut(block, "```")
-	if !found {
-		t.Fatal("there is no configuration")
-	}
+	config := mdtest.Read(t, "docs/KUBERNETES.md").Section("Prometheus").Code("yaml")
 	file := t.TempDir() + "/prometheus.yml"
 	check(t, os.WriteFile(file, []byte(config), 0o600))
 	run(t, "promtool", "check", "config", "--syntax-only", file)

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 // operator is the machine that the pages call "your own machine".
@@ -17,7 +19,6 @@ type pageBlock struct {
 }
 
 var (
-	pageParts   = regexp.MustCompile("(?ms)^#+ ([^\n]*)|^( *)```(\\w*)\n(.*?)^ *```\n(?:\\s*```text\n(.*?)^ *```\n)?")
 	machineLine = regexp.MustCompile(`^# On .*`)
 	machineName = regexp.MustCompile(`node\d`)
 	// varyingOutput matches what differs between runs on any page: times, ids, and numbers with a unit.
@@ -25,23 +26,16 @@ var (
 		`\b[a-z]{2,5}_\w*[A-Z0-9]\w*|\b\d[\d.,]* ?([kKMGT]i?B|B|bytes|[µm]?s|seconds?|min|minutes?)\b`)
 )
 
-func blocksOf(page string) (blocks []pageBlock) {
-	heading, machines := "", []string{"node1"}
-	for _, m := range pageParts.FindAllStringSubmatch(page, -1) {
-		if m[1] != "" {
-			heading = m[1]
-		}
-		if m[3] != "bash" {
-			continue
-		}
-		commands := strings.ReplaceAll("\n"+m[4], "\n"+m[2], "\n")[1:] // a block in a list is indented
+func blocksOf(page mdtest.Page) (blocks []pageBlock) {
+	machines := []string{"node1"}
+	for _, block := range page.Blocks("bash") {
 		machines = machines[len(machines)-1:]
-		if named := machineName.FindAllString(machineLine.FindString(commands), -1); named != nil {
+		if named := machineName.FindAllString(machineLine.FindString(block.Code), -1); named != nil {
 			machines = named
-		} else if machineLine.MatchString(commands) {
+		} else if machineLine.MatchString(block.Code) {
 			machines = []string{operator}
 		}
-		blocks = append(blocks, pageBlock{heading: heading, commands: commands, output: m[5], machines: machines})
+		blocks = append(blocks, pageBlock{heading: block.Heading, commands: block.Code, output: block.Output, machines: machines})
 	}
 	return blocks
 }
@@ -92,8 +86,9 @@ func TestShownOutputIsCompared(t *testing.T) {
 
 func TestBlocksOfAPage(t *testing.T) {
 	t.Parallel()
-	got := blocksOf("## Check\n```bash\na\n```\n\n```text\nb\n```\n```sh\n# c\n```\n1. Do\n   ```bash\n   # On node2 and node3\n   d\n   ```\n" +
-		"Prose.\n```text\ne\n```\n## End\n```bash\nf\n```\n```bash\n# On your own machine\nssh node1\n```\n")
+	const page = "## Check\n```bash\na\n```\n\n```text\nb\n```\n```sh\n# c\n```\n1. Do\n   ```bash\n   # On node2 and node3\n   d\n   ```\n" +
+		"Prose.\n```text\ne\n```\n## End\n```bash\nf\n```\n```bash\n# On your own machine\nssh node1\n```\n"
+	got := blocksOf(mdtest.FromText(t, "the sample", page))
 	want := []pageBlock{
 		{"Check", "a\n", "b\n", []string{"node1"}},
 		{"Check", "# On node2 and node3\nd\n", "", []string{"node2", "node3"}},

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -23,23 +24,12 @@ import (
 const lessonDev = "go run ./cmd/syllecta dev\n"
 
 var (
-	// lessonStep matches a block of commands, and the block of their output if that follows at once.
-	lessonStep = regexp.MustCompile("(?s)```bash\n(.*?)```(?:\n\n```text\n(.*?)```)?")
 	// lessonVariable matches what differs from run to run: times, secrets, ids, fences, addresses, durations and names of nodes.
 	lessonVariable = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+Z|\d\d:\d\d:\d\d(\.\w+)?|\b[0-9a-f]{32}\b|\b\d{13,}\b|ck_\S+|whsec_\S+|evt_\w+|\S*syllecta-dev-\d+|` +
 		`(localhost|127\.0\.0\.1):\d+|Ms":\d+|[\d.]+ ?m?s\b|node\d`)
 	// lessonNotDone matches the problems that say that nothing was done.
 	lessonNotDone = regexp.MustCompile(`"code":"(no_leader|busy)"`)
 )
-
-func lessonFile(t *testing.T, name string) string {
-	t.Helper()
-	text, err := os.ReadFile("../../" + name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return string(text)
-}
 
 // lesson is the reader's two terminals: one runs dev, and the other is a shell in the root of the checkout.
 type lesson struct {
@@ -111,23 +101,23 @@ func (l *lesson) startShell() {
 }
 
 // follow runs each block of commands on a page, and returns the output of each block after dev.
-func (l *lesson) follow(page string) (printed []string) {
-	steps := lessonStep.FindAllStringSubmatch(page, -1)
-	if len(steps) < 2 || steps[0][1] != lessonDev {
-		l.t.Fatalf("the page must begin with %q, and has the steps %q", lessonDev, steps)
+func (l *lesson) follow(page mdtest.Page) (printed []string) {
+	steps := page.Blocks("bash")
+	if len(steps) < 2 || steps[0].Code != lessonDev {
+		l.t.Fatalf("the page must begin with %q, and has the steps %+v", lessonDev, steps)
 	}
-	if shown := steps[0][2]; shown != "" && !lessonShows(shown, l.dev) {
+	if shown := steps[0].Output; shown != "" && !lessonShows(shown, l.dev) {
 		l.t.Errorf("dev printed\n%s\nbut the page shows\n%s", l.dev, shown)
 	}
 	for _, step := range steps[1:] {
-		commands := strings.ReplaceAll(l.own.Replace(step[1]), "go run ./cmd/syllecta", strconv.Quote(harness.Binary()))
+		commands := strings.ReplaceAll(l.own.Replace(step.Code), "go run ./cmd/syllecta", strconv.Quote(harness.Binary()))
 		if strings.Contains(commands, "LEADER_PID") {
 			commands = strings.ReplaceAll(commands, "LEADER_PID", l.leaderPID())
 		}
 		if strings.Contains(commands, "WHSEC") {
 			commands = strings.ReplaceAll(commands, "WHSEC", l.find(l.read(l.shellLog), `(whsec_\S+)`))
 		}
-		printed = append(printed, l.run(commands, step[2]))
+		printed = append(printed, l.run(commands, step.Output))
 	}
 	return printed
 }

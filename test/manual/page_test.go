@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/syllecta/syllecta/test/internal/harness"
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 // manualPage runs the commands of a page of the manual on a site, and compares what they print with what the page shows.
@@ -29,19 +29,16 @@ type manualPage struct {
 // runs all blocks.
 func (s *site) open(name string, varying ...string) *manualPage {
 	s.t.Helper()
-	return s.openFile("../../docs/"+name, varying...)
+	return s.openFile("docs/"+name, varying...)
 }
 
 func (s *site) openFile(name string, varying ...string) *manualPage {
 	s.t.Helper()
-	p := &manualPage{site: s, name: name, blocks: blocksOf(string(harness.ReadFile(s.t, name))), variables: map[string]string{}}
+	p := &manualPage{site: s, name: name, blocks: blocksOf(mdtest.Read(s.t, name)), variables: map[string]string{}}
 	for _, pattern := range varying {
 		p.varying = append(p.varying, regexp.MustCompile(pattern))
 	}
 	p.varying = append(p.varying, varyingOutput)
-	if len(p.blocks) == 0 {
-		s.t.Fatalf("%s has no commands", name)
-	}
 	s.t.Cleanup(func() {
 		if len(p.blocks) > 0 && !s.t.Failed() && !s.t.Skipped() {
 			s.t.Errorf("%s: the test does not run the commands under %q", name, p.blocks[0].heading)

@@ -3,10 +3,9 @@
 package manual
 
 import (
-	"strings"
 	"testing"
 
-	"github.com/syllecta/syllecta/test/internal/harness"
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -50,8 +49,7 @@ func TestMachinesService(t *testing.T) {
 	s.contains(s.sh("node1", "sed -i /^[a-z]*_advertise/d "+siteSettings+`; systemctl restart syllecta
 		hostname node1.example.net; systemctl restart syllecta; syllecta cluster status`), "node1:4100")
 
-	_, override, _ := strings.Cut(string(harness.ReadFile(t, "../../docs/tasks/configure.md")), "```ini\n[Service]\nAmbient")
-	override, _, _ = strings.Cut("[Service]\nAmbient"+override, "```")
+	override := mdtest.Read(t, "docs/tasks/configure.md").CodeWith("ini", "AmbientCapabilities")
 	s.sh("node1", `mkdir /etc/systemd/system/syllecta.service.d; cd $_
 		printf '[Service]\nEnvironment=SYLLECTA_HTTP_ADDR=0.0.0.0:443 SYLLECTA_HTTP_ADVERTISE=node1:443\n' > port.conf
 		systemctl daemon-reload; systemctl restart --no-block syllecta`)

@@ -5,12 +5,12 @@ package manual
 import (
 	"net/http"
 	"net/http/httptest"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -20,7 +20,7 @@ func TestTutorial(t *testing.T) {
 	testcluster.Long(t)
 	testcluster.Need(t, "bash", "curl")
 	t.Parallel()
-	readme, _, _ := strings.Cut(lessonFile(t, "README.md"), "\n## Install")
+	readme := mdtest.Read(t, "README.md").Before("Install")
 	l := startLesson(t, "quickstart", "tutorial")
 
 	printed := strings.Split(strings.TrimSpace(l.follow(readme)[0]), "\n")
@@ -28,7 +28,7 @@ func TestTutorial(t *testing.T) {
 		t.Errorf("the README's command printed %q, want the same line first and last", printed)
 	}
 	sendWebhookOfREADME(t, l, readme)
-	l.follow(lessonFile(t, "docs/TUTORIAL.md"))
+	l.follow(mdtest.Read(t, "docs/TUTORIAL.md"))
 
 	b := l.signIn("Duplicates stopped")
 	b.click("Records", "Completed")
@@ -37,12 +37,12 @@ func TestTutorial(t *testing.T) {
 }
 
 // sendWebhookOfREADME runs the README's commands for the gateway, with a handler at their callback URL.
-func sendWebhookOfREADME(t *testing.T, l *lesson, readme string) {
+func sendWebhookOfREADME(t *testing.T, l *lesson, readme mdtest.Page) {
 	var delivered atomic.Bool
 	handler := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { delivered.Store(true) }))
 	t.Cleanup(handler.Close)
 
-	commands := l.find(readme, "(?s)## Webhook gateway\n.*?```sh\n(.*?)```")
+	commands := readme.Section("Webhook gateway").Code("sh")
 	own := strings.NewReplacer("http://127.0.0.1:8000", handler.URL, "go run ./cmd/syllecta", strconv.Quote(harness.Binary()))
 	// A step is repeated if the cluster has no leader, so each command is its own step.
 	for command := range strings.Lines(own.Replace(commands)) {
@@ -53,14 +53,10 @@ func sendWebhookOfREADME(t *testing.T, l *lesson, readme string) {
 
 func TestTutorialShowsTheCodeThatRuns(t *testing.T) {
 	t.Parallel()
-	shop := lessonFile(t, "docs/examples/tutorial/shop.go")
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(lessonFile(t, "docs/TUTORIAL.md"), -1)
-	if len(blocks) == 0 {
-		t.Fatal("the tutorial has no Go code")
-	}
-	for _, block := range blocks {
-		if !strings.Contains(shop, block[1]) {
-			t.Errorf("shop.go lacks this code of the tutorial:\n%s", block[1])
+	shop := string(harness.ReadFile(t, "../../docs/examples/tutorial/shop.go"))
+	for _, block := range mdtest.Read(t, "docs/TUTORIAL.md").Blocks("go") {
+		if !strings.Contains(shop, block.Code) {
+			t.Errorf("shop.go lacks this code of the tutorial:\n%s", block.Code)
 		}
 	}
 }
@@ -70,7 +66,7 @@ func TestWebhookTutorial(t *testing.T) {
 	testcluster.Long(t)
 	testcluster.Need(t, "bash", "curl")
 	t.Parallel()
-	page := lessonFile(t, "docs/webhooks/tutorial.md")
+	page := mdtest.Read(t, "docs/webhooks/tutorial.md")
 	l := startLesson(t, "webhook-receiver")
 	l.follow(page)
 
@@ -82,7 +78,7 @@ func TestWebhookTutorial(t *testing.T) {
 	before := len(l.read(l.shellLog))
 	b.open(http.MethodPost, replay, "order.paid")
 
-	shown := l.find(page, "(?s)Click \\*\\*Replay.*?```text\n(.*?)```")
+	shown := page.Section("7. Replay the event in the Backoffice").Code("text")
 	printed := func() string { return l.read(l.shellLog)[before:] }
 	testcluster.Eventually(t, "the replay prints "+shown, func() bool { return lessonShows(shown, printed()) }, printed)
 }

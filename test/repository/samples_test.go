@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 var (
@@ -71,7 +73,10 @@ func samplesIgnoringRedirects(file, text string) (found []string) {
 		}
 	}
 
-	programs := codeBlock.FindAllString(text, -1)
+	var programs []string
+	for _, block := range mdtest.Scan(text) {
+		programs = append(programs, block.Code)
+	}
 	isExample := strings.HasPrefix(file, "docs/") && path.Ext(file) != ".md"
 	if isExample || path.Ext(file) == ".html" {
 		programs = []string{text}

@@ -7,49 +7,38 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/syllecta/syllecta/test/internal/harness"
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/internal/senders"
 )
-
-type codeBlock struct{ language, text string }
-
-var fencedBlock = regexp.MustCompile("(?ms)^ *```(\\w+)\n(.*?)^ *```$")
-
-func codeBlocks(markdown string) (blocks []codeBlock) {
-	for _, match := range fencedBlock.FindAllStringSubmatch(markdown, -1) {
-		blocks = append(blocks, codeBlock{language: match[1], text: match[2]})
-	}
-	return blocks
-}
 
 // TestExamplesOfOtherSenders runs the bash blocks that precede the tables of senders. A block that calls curl must print the
 // text block that follows it.
 func TestExamplesOfOtherSenders(t *testing.T) {
 	t.Parallel()
-	examples, _, _ := strings.Cut(string(harness.ReadFile(t, sendersPage)), "\n## Popular senders\n")
-	blocks := codeBlocks(examples)
+	examples := mdtest.Read(t, sendersPage).Before("Popular senders")
+	blocks := examples.Blocks()
 	g := newGuideReader(t)
 
 	compared := 0
 	for i, block := range blocks {
-		if block.language != "bash" {
+		if block.Language != "bash" {
 			continue
 		}
-		got := g.run(t, block.text)
-		if !strings.Contains(block.text, "curl ") {
+		got := g.run(t, block.Code)
+		if !strings.Contains(block.Code, "curl ") {
 			continue
 		}
-		if i+1 == len(blocks) || blocks[i+1].language != "text" {
-			t.Fatalf("the page does not show the output of:\n%s", block.text)
+		if i+1 == len(blocks) || blocks[i+1].Language != "text" {
+			t.Fatalf("the page does not show the output of:\n%s", block.Code)
 		}
 		// Not every response ends in a newline.
-		want := blocks[i+1].text
+		want := blocks[i+1].Code
 		if strings.ReplaceAll(got, "\n", "") != strings.ReplaceAll(want, "\n", "") {
-			t.Errorf("%sgot:\n%s\nwant:\n%s", block.text, got, want)
+			t.Errorf("%sgot:\n%s\nwant:\n%s", block.Code, got, want)
 		}
 		compared++
 	}
-	if sources := strings.Count(examples, "syllecta source create"); compared != sources {
+	if sources := strings.Count(examples.Text, "syllecta source create"); compared != sources {
 		t.Errorf("compared the output of %d examples, want one for each of the %d sources", compared, sources)
 	}
 	for _, event := range g.events(t, "") {
@@ -69,11 +58,11 @@ func senderNamed(t *testing.T, name string) senders.Sender {
 // TestStepsForNotion follows the page from a token in the URL to Notion's signature.
 func TestStepsForNotion(t *testing.T) {
 	t.Parallel()
-	blocks := codeBlocks(pageSection(t, "### Notion"))
+	blocks := mdtest.Read(t, sendersPage).Section("Notion").Blocks()
 	if len(blocks) != 3 {
 		t.Fatalf("the section has %d blocks of commands, want 3", len(blocks))
 	}
-	create, switchToSignature, removeToken := blocks[0].text, blocks[1].text, blocks[2].text
+	create, switchToSignature, removeToken := blocks[0].Code, blocks[1].Code, blocks[2].Code
 	notion := senderNamed(t, "Notion")
 	g := newGuideReader(t)
 

@@ -20,7 +20,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-const sendersPage = "../../docs/webhooks/other-senders.md"
+const sendersPage = "docs/webhooks/other-senders.md"
 
 // guideReader follows the page "Connect another sender". It has a node with a tenant, a service that receives the
 // deliveries, and a directory for the files that the page's commands use.
@@ -188,15 +188,4 @@ func (g *guideReader) send(t *testing.T, source string, r senders.Request) respo
 		t.Fatal(err)
 	}
 	return response{status: got.StatusCode, header: got.Header, body: string(body)}
-}
-
-// pageSection returns the part of the page from a heading to the next heading of the level 2.
-func pageSection(t *testing.T, heading string) string {
-	t.Helper()
-	_, rest, found := strings.Cut(string(harness.ReadFile(t, sendersPage)), "\n"+heading+"\n")
-	if !found {
-		t.Fatalf("%s has no heading %q", sendersPage, heading)
-	}
-	section, _, _ := strings.Cut(rest, "\n## ")
-	return section
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/internal/senders"
 )
 
@@ -17,7 +18,7 @@ var senderRow = regexp.MustCompile("^\\| \\[([^]]+)\\]\\(https://[^)]+\\) \\| `(
 // readSenderRows returns the arguments of `source create` by the sender's name.
 func readSenderRows(t *testing.T) map[string]string {
 	rows := make(map[string]string)
-	for line := range strings.SplitSeq(pageSection(t, "## Popular senders"), "\n") {
+	for line := range strings.SplitSeq(mdtest.Read(t, sendersPage).Section("Popular senders").Text, "\n") {
 		isTableHead := strings.HasPrefix(line, "| Sender |") || strings.HasPrefix(line, "|---")
 		if !strings.HasPrefix(line, "|") || isTableHead {
 			continue
@@ -39,7 +40,7 @@ func readSenderRows(t *testing.T) map[string]string {
 func TestPopularSendersConnect(t *testing.T) {
 	t.Parallel()
 	rows := readSenderRows(t)
-	command := codeBlocks(pageSection(t, "## Popular senders"))[0].text
+	command := mdtest.Read(t, sendersPage).Section("Popular senders").Code("sh")
 	g := newGuideReader(t)
 
 	for i, sender := range senders.All() {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/internal/senders"
 )
 
@@ -15,7 +16,7 @@ import (
 func (g *guideReader) createSource(t *testing.T, sender senders.Sender, name, arguments string) {
 	t.Helper()
 	g.writeFile(t, "secret", sender.Secret())
-	command := codeBlocks(pageSection(t, "## Popular senders"))[0].text
+	command := mdtest.Read(t, sendersPage).Section("Popular senders").Code("sh")
 	g.run(t, strings.NewReplacer("ARGUMENTS", arguments, "NAME", name).Replace(command))
 }
 
@@ -49,9 +50,9 @@ func TestOnlyLabelAcceptsTwoSignatures(t *testing.T) {
 
 func TestFilterFindsNestedType(t *testing.T) {
 	t.Parallel()
-	blocks := codeBlocks(pageSection(t, "### The type is nested"))
-	payload := blocks[0].text
-	useFilter := blocks[1].text
+	section := mdtest.Read(t, sendersPage).Section("The type is nested")
+	payload := section.Code("json")
+	useFilter := section.Code("bash")
 	g := newGuideReader(t)
 	standard := senderNamed(t, "OpenAI") // any sender of Standard Webhooks
 	g.createSource(t, standard, "ai", "standardwebhooks --event-types 'session.*'")

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 const (
@@ -76,10 +78,7 @@ func (sh shell) expect(want, script string) {
 // documented returns the command of a page that begins with prefix, without its comment.
 func documented(t *testing.T, page, prefix string) string {
 	t.Helper()
-	line := regexp.MustCompile(`(?m)^` + regexp.QuoteMeta(prefix) + `.*`).FindString(read(t, checkout+"/"+page))
-	if line == "" {
-		t.Fatalf("%s has no line that begins with %s", page, prefix)
-	}
+	line := mdtest.Read(t, page).Line(prefix)
 	command, _, _ := strings.Cut(line, " # ")
 	return command
 }

@@ -1,7 +1,5 @@
 // Package balancer runs the manual's configurations of HAProxy and nginx. It replaces only their addresses and paths, and
 // adds the manual's rewrite rule for senders that forbid a query string.
-//
-// A package that uses it must be directly below the directory test.
 package balancer
 
 import (
@@ -14,12 +12,13 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const (
-	page        = "../../docs/tasks/load-balancer.md"
-	sendersPage = "../../docs/webhooks/other-senders.md"
+	page        = "docs/tasks/load-balancer.md"
+	sendersPage = "docs/webhooks/other-senders.md"
 )
 
 // Each of these names a program, and the language of its block on the page.
@@ -158,8 +157,7 @@ func configuration(t *testing.T, program string, pairs ...string) string {
 // block returns a page's first block in a language, with pairs of old and new text replaced.
 func block(t *testing.T, path, language string, pairs ...string) string {
 	t.Helper()
-	_, text, _ := strings.Cut(read(t, path), "```"+language+"\n")
-	text, _, _ = strings.Cut(text, "```")
+	text := mdtest.Read(t, path).Code(language)
 	for i := 0; i < len(pairs); i += 2 {
 		if !strings.Contains(text, pairs[i]) {
 			t.Fatalf("the manual's %s has no %s", language, pairs[i])
