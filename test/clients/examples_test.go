@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -73,7 +74,7 @@ func checkoutSections(t *testing.T, root string) map[string]string {
 		heading, _, _ := strings.Cut(section, "\n")
 		if language, ok := strings.CutPrefix(heading, "Run it in "); ok {
 			sections["checkout-"+strings.ToLower(language)] = section
-		} else if exampleBlocks.MatchString(section) {
+		} else if len(mdtest.Scan(section, "bash", "text")) > 0 {
 			t.Errorf("no test runs the commands under %q in checkout.md", heading)
 		}
 	}
@@ -211,18 +212,20 @@ func quietJava(r *reader) {
 	})
 }
 
-var exampleBlocks = regexp.MustCompile("(?s)```(bash|text)\n(.*?)```(?:\n\n```text\n(.*?)```)?")
-
 func (r *reader) follow(t *testing.T, page string) {
 	var serverLog, serverOutput string
 	compared := 0
-	for _, block := range exampleBlocks.FindAllStringSubmatch(page, -1) {
-		kind, code, want := block[1], block[2], block[3]
+	for _, block := range mdtest.FromText(t, "the README", page).Blocks("bash", "text") {
+		if block.IsOutput {
+			continue
+		}
+		code := block.Code
+		want := block.Output
 		if want != "" {
 			compared++
 		}
 		switch {
-		case kind == "text":
+		case block.Language == "text":
 			serverOutput += code
 			awaitOutput(t, serverLog, serverOutput)
 		case strings.HasSuffix(code, "# keeps running\n"):

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 // TestFirstExamples checks the examples with which the project's README and /docs begin. It runs the one for the shell. The others
@@ -19,18 +21,22 @@ func TestFirstExamples(t *testing.T) {
 	}
 	tested := read("api/client/README.md") + read("api/client/js/README.md") + read("api/client/python/README.md")
 	tested += read("docs/examples/quickstart/main.go") // TestTutorial runs it
-	for path, pattern := range map[string]string{
-		"README.md":                             "(?s)```(?:go|ts|python)\n(.*?)\n```",
-		"api/internal/docs/templates/docs.html": `(?s)"code (?:go|ts|py)"><pre>(.*?)</pre>`,
-	} {
-		examples := regexp.MustCompile(pattern).FindAllStringSubmatch(read(path), -1)
+	const docsPage = "api/internal/docs/templates/docs.html"
+	var inREADME, inDocs []string
+	for _, block := range mdtest.FromText(t, "README.md", read("README.md")).Blocks("go", "ts", "python") {
+		inREADME = append(inREADME, strings.TrimSuffix(block.Code, "\n"))
+	}
+	for _, match := range regexp.MustCompile(`(?s)"code (?:go|ts|py)"><pre>(.*?)</pre>`).FindAllStringSubmatch(read(docsPage), -1) {
+		inDocs = append(inDocs, match[1])
+	}
+	for path, examples := range map[string][]string{"README.md": inREADME, docsPage: inDocs} {
 		command := strings.Fields(regexp.MustCompile(`syllecta once --[^#<\n]*`).FindString(read(path)))
 		if len(examples) != 3 || len(command) == 0 {
 			t.Fatalf("%s has %d examples, and the command %q", path, len(examples), command)
 		}
 		for _, example := range examples {
-			if !strings.Contains(tested, example[1]) {
-				t.Errorf("%s: no test runs this code:\n%s", path, example[1])
+			if !strings.Contains(tested, example) {
+				t.Errorf("%s: no test runs this code:\n%s", path, example)
 			}
 		}
 		command[0] = *binary

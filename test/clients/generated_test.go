@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -58,7 +59,7 @@ func generateClients(t *testing.T, r *reader) {
 	r.run(t, "mvn --quiet --batch-mode dependency:copy -DoutputDirectory=. -Dartifact=org.openapitools:openapi-generator-cli:"+version)
 	r.run(t, `openapi-generator-cli() { java -XX:TieredStopAtLevel=1 -jar openapi-generator-cli-*.jar "$@"; }
 		SERVER=$SYLLECTA_SERVER
-		`+inHTTPGuide(t, "(?s)```sh\n(.*?)```")+`
+		`+mdtest.Read(t, httpGuide).Code("sh")+`
 		openapi-generator-cli generate -i openapi.json -g java -o syllecta-java-native -p $OPTIONS --library native`)
 }
 

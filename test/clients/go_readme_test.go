@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +16,7 @@ import (
 	syllecta "github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/client/idempotency"
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 // TestGoREADMEShowsTestedCode finds each paragraph of the README's code in a file that the tests run.
@@ -28,12 +28,9 @@ func TestGoREADMEShowsTestedCode(t *testing.T) {
 		return strings.ReplaceAll(string(text), "\t", "")
 	}
 	tested := read("go_readme_test.go") + read("mounts/mounts.go") + read("gocron_test.go") + read("recipes/stripe.go")
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)\n```").FindAllStringSubmatch(read("../../api/client/README.md"), -1)
-	if len(blocks) == 0 {
-		t.Fatal("the README has no Go code")
-	}
-	for _, block := range blocks {
-		for code := range strings.SplitSeq(block[1], "\n\n") {
+	for _, block := range mdtest.Read(t, "api/client/README.md").Blocks("go") {
+		paragraphs := strings.ReplaceAll(strings.TrimSuffix(block.Code, "\n"), "\t", "")
+		for code := range strings.SplitSeq(paragraphs, "\n\n") {
 			if !strings.Contains(tested, strings.TrimPrefix(code, "import ")) {
 				t.Errorf("no test runs this code:\n%s", code)
 			}

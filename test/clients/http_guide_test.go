@@ -9,15 +9,16 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-const httpGuide = "../../docs/idempotency/http-api.md"
+const httpGuide = "docs/idempotency/http-api.md"
 
 // inHTTPGuide returns the first group of the pattern's match.
 func inHTTPGuide(t *testing.T, pattern string) string {
 	t.Helper()
-	match := regexp.MustCompile(pattern).FindStringSubmatch(printed(httpGuide))
+	match := regexp.MustCompile(pattern).FindStringSubmatch(mdtest.Read(t, httpGuide).Text)
 	if match == nil {
 		t.Fatalf("%s has nothing like %s", httpGuide, pattern)
 	}
@@ -44,14 +45,14 @@ func readerAtFollower(t *testing.T, c *testcluster.Cluster) *reader {
 func TestHTTPGuideAtFollower(t *testing.T) {
 	testcluster.Need(t, "bash", "curl", "jq")
 	t.Parallel()
-	steps := exampleBlocks.FindAllStringSubmatch(printed(httpGuide), -1)
+	steps := mdtest.Read(t, httpGuide).Blocks("bash")
 	if len(steps) != 4 {
 		t.Fatalf("the guide has %d steps, want 4", len(steps))
 	}
 	var commands, want string
 	for _, step := range steps {
-		commands += step[2]
-		want += step[3]
+		commands += step.Code
+		want += step.Output
 	}
 	if got := readerAtFollower(t, &cluster).run(t, commands); got != want {
 		t.Errorf("the steps printed:\n%swant:\n%s", got, want)

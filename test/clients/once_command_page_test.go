@@ -14,23 +14,17 @@ import (
 	"time"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // askBankSearchLag is the search lag of ask-bank.sh in docs/tasks/once.md.
 const askBankSearchLag = 15 * time.Minute
 
-// blockUnderHeading returns the first code block in a syntax, such as "sh", that follows a heading of a page in docs.
+// blockUnderHeading returns the first code block in a syntax, such as "sh", in a section of a page in docs.
 func blockUnderHeading(t *testing.T, page, heading, syntax string) string {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/" + page)
-	must(t, err)
-	_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
-	block := regexp.MustCompile("(?s)```" + syntax + "\n(.*?)```").FindStringSubmatch(section)
-	if block == nil {
-		t.Fatalf("%s has no %s block under the heading %q", page, syntax, heading)
-	}
-	return block[1]
+	return mdtest.Read(t, "docs/"+page).Section(heading).Code(syntax)
 }
 
 // scriptDir is the working directory for the commands of docs/tasks/once.md. It comes first in their PATH.

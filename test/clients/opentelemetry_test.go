@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/clients/pages/telemetry"
 )
 
@@ -69,7 +70,7 @@ func TestOpenTelemetryRecipe(t *testing.T) {
 func wantPageToShow(t *testing.T, page, file string) {
 	t.Helper()
 	_, afterImports, _ := strings.Cut(string(orExit(os.ReadFile(file))), "\n)\n\n")
-	if !strings.Contains(string(orExit(os.ReadFile("../../docs/"+page))), "```go\n"+afterImports+"```") {
+	if !mdtest.Read(t, "docs/"+page).Shows("go", afterImports) {
 		t.Errorf("%s lacks the code of %s", page, file)
 	}
 }

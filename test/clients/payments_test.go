@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -254,11 +255,11 @@ func TestPaymentRecipeOf090IsUnchanged(t *testing.T) {
 		testcluster.Missing(t, "%v", err)
 	}
 	must(t, err)
-	page := string(orExit(os.ReadFile(release + "/docs/PAYMENTS.md")))
-	parts := strings.Split(string(orExit(os.ReadFile("testdata/payments_4d10f16.md"))), "```")
+	page := mdtest.Read(t, release+"/docs/PAYMENTS.md")
+	copies := mdtest.Read(t, "test/clients/testdata/payments_4d10f16.md")
 	_, inGo, _ := strings.Cut(string(orExit(os.ReadFile("pages/bankkeys/pay.go"))), "\n)\n\n")
-	for language, block := range map[string]string{"TypeScript": parts[1], "Python": parts[3], "Go": "go\n" + inGo} {
-		if !strings.Contains(page, "```"+block+"```") {
+	for language, code := range map[string]string{"ts": copies.Code("ts"), "python": copies.Code("python"), "go": inGo} {
+		if !page.Shows(language, code) {
 			t.Errorf("the copy in %s differs from the release's page", language)
 		}
 	}

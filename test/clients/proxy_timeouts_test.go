@@ -3,19 +3,20 @@ package clients
 import (
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 // TestProxyBeforeATimeout puts the first example of PROXY.md before services whose timeout responds while the handler charges.
 func TestProxyBeforeATimeout(t *testing.T) {
 	t.Parallel()
-	example := regexp.MustCompile(`(?m)^syllecta proxy .*`).Find(orExit(os.ReadFile("../../docs/PROXY.md")))
-	flags := regexp.MustCompile(`--release-statuses\S*`).FindAllString(string(example), -1)
+	example := mdtest.Read(t, "docs/PROXY.md").Line("syllecta proxy ")
+	flags := regexp.MustCompile(`--release-statuses\S*`).FindAllString(example, -1)
 	for framework, timeoutStatus := range map[string]int{"go": 503, "express": 503, "fastify": 503, "nestjs": 408} {
 		if framework != "go" && !typeScript.installed() {
 			continue

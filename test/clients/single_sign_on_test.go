@@ -17,13 +17,13 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -44,13 +44,12 @@ func TestSingleSignOnBehindProxy(t *testing.T) {
 	if out, err := exec.Command("go", "-C", signOnExample, "build", "-o", service, ".").CombinedOutput(); err != nil {
 		t.Fatalf("building the example: %v\n%s", err, out)
 	}
-	readme := string(orExit(os.ReadFile(signOnExample + "/README.md")))
-	blocks := regexp.MustCompile("(?s)```toml\n(.*?)```").FindAllStringSubmatch(readme, -1)
+	blocks := mdtest.Read(t, "docs/examples/single-sign-on/README.md").Blocks("toml")
 	if len(blocks) != 2 {
 		t.Fatalf("the README has %d blocks of settings, want 2", len(blocks))
 	}
-	common := blocks[0][1]
-	forAzure := blocks[1][1]
+	common := blocks[0].Code
+	forAzure := blocks[1].Code
 	forged := "Basic " + base64.StdEncoding.EncodeToString([]byte("boss@example.com:guessed"))
 
 	for _, tt := range []struct {

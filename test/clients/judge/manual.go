@@ -6,6 +6,8 @@ import (
 	"os"
 	"regexp"
 	"strings"
+
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 // example is a block of code in the manual, which a user would copy. The checker configures the clients and middleware under
@@ -22,7 +24,6 @@ const (
 )
 
 var (
-	codeBlock       = regexp.MustCompile("(?s)```\\w+\n(.*?)```")
 	hasAtMostOnce   = regexp.MustCompile(`(?i)at_?most_?once[:=] *true`)
 	releaseStatuses = regexp.MustCompile(`(?i)release_?statuses[:=] *(?:\[\]int)?[\[{]([^\]}]*)`)
 	releaseFlag     = regexp.MustCompile(`--release-[a-z-]+=\S*`)
@@ -33,9 +34,9 @@ func (e example) code() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for _, block := range codeBlock.FindAllStringSubmatch(string(page), -1) {
-		if strings.Contains(block[1], e.marker) {
-			return block[1], nil
+	for _, block := range mdtest.Scan(string(page)) {
+		if strings.Contains(block.Code, e.marker) {
+			return block.Code, nil
 		}
 	}
 	return "", fmt.Errorf("%s has no example with %q", e.page, e.marker)
