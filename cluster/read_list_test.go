@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestListLocks lists all that is held in parts, and refuses cursors that are not of the node that leads.
@@ -107,8 +108,8 @@ func TestBrowse(t *testing.T) {
 	if err != nil {
 		t.Fatalf("list the first page of records: %v", err)
 	}
-	mustEqual(t, "records on the first page", len(found), 3)
-	mustEqual(t, "scope of the first record", found[0].Scope, "b")
+	assert.MustEqual(t, "records on the first page", len(found), 3)
+	assert.MustEqual(t, "scope of the first record", found[0].Scope, "b")
 	for _, bad := range []string{"x", "r.", "r.!", "r.AA", "r.BWE", "r._w" + strings.Repeat("A", 400), cursor[2:]} {
 		if _, _, err := leader.ListRecords(t.Context(), query, bad); !errors.Is(err, ErrCursor) {
 			t.Errorf("cursor %q: %v, want ErrCursor", bad, err)
@@ -128,8 +129,8 @@ func TestBrowse(t *testing.T) {
 	if err != nil {
 		t.Fatalf("list records under the next leader: %v", err)
 	}
-	mustEqual(t, "records on the last page", len(found), 2)
-	wantEqual(t, "scope of the fourth record", found[0].Scope, longScope)
-	wantEqual(t, "scope of the fifth record", found[1].Scope, "y")
-	wantEqual(t, "cursor after the last page", cursor, "")
+	assert.MustEqual(t, "records on the last page", len(found), 2)
+	assert.Equal(t, "scope of the fourth record", found[0].Scope, longScope)
+	assert.Equal(t, "scope of the fifth record", found[1].Scope, "y")
+	assert.Equal(t, "cursor after the last page", cursor, "")
 }

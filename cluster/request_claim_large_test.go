@@ -7,6 +7,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestLargeReplaysStayOutOfTheLog(t *testing.T) {
@@ -19,8 +20,8 @@ func TestLargeReplaysStayOutOfTheLog(t *testing.T) {
 	if err != nil {
 		t.Fatalf("claim the batch: %v", err)
 	}
-	mustEqual(t, "outcome of the first replay", results[0].Outcome, fsm.Cached)
-	mustEqual(t, "outcome of the new claim", results[255].Outcome, fsm.Granted)
+	assert.MustEqual(t, "outcome of the first replay", results[0].Outcome, fsm.Cached)
+	assert.MustEqual(t, "outcome of the new claim", results[255].Outcome, fsm.Granted)
 	var entry raft.Log
 	if err := n.logs.GetLog(at.Index, &entry); err != nil {
 		t.Fatal(err)
@@ -38,5 +39,5 @@ func TestLargeReplaysStayOutOfTheLog(t *testing.T) {
 	if err != nil {
 		t.Fatalf("claim after a deletion: %v", err)
 	}
-	wantEqual(t, "outcome of a claim after a deletion", results[1].Outcome, fsm.Granted)
+	assert.Equal(t, "outcome of a claim after a deletion", results[1].Outcome, fsm.Granted)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -27,22 +28,6 @@ func complete(id fsm.RecordID, body string) fsm.Complete {
 }
 
 var waitFor = testcluster.Eventually
-
-// wantEqual reports an error unless got equals want.
-func wantEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s = %v, want %v", what, got, want)
-	}
-}
-
-// mustEqual is wantEqual, but ends the test.
-func mustEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Fatalf("%s = %v, want %v", what, got, want)
-	}
-}
 
 // TestConcurrentProposals proposes from many goroutines through raft: calls share entries, and no result is mixed up.
 // How many share one depends on the machine's load; that whatever is queued goes together is tested without raft.
@@ -64,8 +49,8 @@ func TestConcurrentProposals(t *testing.T) {
 					t.Errorf("claim of %s: %v", owner, err)
 					continue
 				}
-				wantEqual(t, "outcome for "+owner, results[0].Outcome, fsm.Granted)
-				wantEqual(t, "token for "+owner, results[0].Token, tokenOf(owner))
+				assert.Equal(t, "outcome for "+owner, results[0].Outcome, fsm.Granted)
+				assert.Equal(t, "token for "+owner, results[0].Token, tokenOf(owner))
 			}
 		})
 	}
@@ -146,8 +131,8 @@ func TestWaitOnANode(t *testing.T) {
 	for i := range 5 {
 		mustPropose(t, n, fsm.Release{ID: id, Token: token})
 		got := <-answers
-		mustEqual(t, "waiter that is served next", got.i, i)
-		mustEqual(t, fmt.Sprint("outcome for waiter ", i), got.r.Outcome, fsm.Granted)
+		assert.MustEqual(t, "waiter that is served next", got.i, i)
+		assert.MustEqual(t, fmt.Sprint("outcome for waiter ", i), got.r.Outcome, fsm.Granted)
 		token = got.r.Token
 	}
 	go closeNode(t, n)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // simStep separates calls that must come in order, and is much longer than a commit takes.
@@ -163,8 +164,8 @@ func TestSimWaitersReturnWhenTheLeaderChanges(t *testing.T) {
 				deposed := time.Now()
 				depose.do(c, leader)
 				for _, o := range waiters.answers() {
-					wantEqual(t, "error of a waiter", o.err, nil)
-					wantEqual(t, "outcome for a waiter", o.result.Outcome, fsm.InProgress)
+					assert.Equal(t, "error of a waiter", o.err, nil)
+					assert.Equal(t, "outcome for a waiter", o.result.Outcome, fsm.InProgress)
 					if got := o.result.LeaseRemainingMs; got <= 0 {
 						t.Errorf("remaining lease = %d ms, want more than 0", got)
 					}
@@ -193,9 +194,9 @@ func TestSimWaiterWhoLeftHoldsNothing(t *testing.T) {
 		stays.propose(leader, time.Minute, simClaim("lock", "stays", time.Minute), MaxWait)
 		for _, o := range left.answers() {
 			owner := o.command.(fsm.Claim).Owner
-			wantEqual(t, "error of "+owner, o.err, nil)
-			wantEqual(t, "outcome for "+owner, o.result.Outcome, fsm.InProgress)
-			wantEqual(t, "wait of "+owner, o.ret.Sub(o.call), time.Second)
+			assert.Equal(t, "error of "+owner, o.err, nil)
+			assert.Equal(t, "outcome for "+owner, o.result.Outcome, fsm.InProgress)
+			assert.Equal(t, "wait of "+owner, o.ret.Sub(o.call), time.Second)
 		}
 		c.propose(leader, time.Second, fsm.Release{ID: held.id, Token: held.result.Token}, 0)
 		if o := stays.answers()[0]; o.result.Outcome != fsm.Granted {

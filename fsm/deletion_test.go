@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
@@ -197,8 +198,8 @@ func TestDeletedTenantLeavesNoTrace(t *testing.T) {
 	if deletion.EndedAtMs == 0 {
 		t.Errorf("the deletion is %+v, want it ended", deletion)
 	}
-	wantEqual(t, "deleted locks", deletion.Locks, MaxStepItems+1)
-	wantEqual(t, "deleted events", deletion.Events, 386)
+	assert.Equal(t, "deleted locks", deletion.Locks, MaxStepItems+1)
+	assert.Equal(t, "deleted events", deletion.Events, 386)
 	if deletion.Records < 1_000 {
 		t.Errorf("deleted records = %d, want at least 1000", deletion.Records)
 	}
@@ -220,16 +221,16 @@ func TestDeletedTenantLeavesNoTrace(t *testing.T) {
 		}
 	}
 	_, claims := j.m.Usage(2)
-	wantEqual(t, "claims of the deleted tenant", claims, 0)
-	wantEqual(t, "stored bytes of the deleted tenant", j.m.StoredBytes(2), 0)
-	wantEqual(t, "stored bytes of the other tenant", j.m.StoredBytes(1), stored)
+	assert.Equal(t, "claims of the deleted tenant", claims, 0)
+	assert.Equal(t, "stored bytes of the deleted tenant", j.m.StoredBytes(2), 0)
+	assert.Equal(t, "stored bytes of the other tenant", j.m.StoredBytes(1), stored)
 
 	log, total := j.m.AuditLog(entries-1, 10)
-	mustEqual(t, "entries of the audit log", total, entries+2)
-	wantEqual(t, "target of the last entry before the deletion", log[0].Target, "later")
-	wantEqual(t, "action of the deletion's first entry", log[1].Action, ActionDeleteTenant)
-	wantEqual(t, "actor of the deletion's first entry", log[1].By, goldenBy)
-	wantEqual(t, "action of the deletion's second entry", log[2].Action, ActionEraseAudit)
+	assert.MustEqual(t, "entries of the audit log", total, entries+2)
+	assert.Equal(t, "target of the last entry before the deletion", log[0].Target, "later")
+	assert.Equal(t, "action of the deletion's first entry", log[1].Action, ActionDeleteTenant)
+	assert.Equal(t, "actor of the deletion's first entry", log[1].By, goldenBy)
+	assert.Equal(t, "action of the deletion's second entry", log[2].Action, ActionEraseAudit)
 	if j.m.Identity().RevokedKeys["key_leaked"] == 0 {
 		t.Error("a restored backup would accept the revoked key again")
 	}
@@ -237,10 +238,10 @@ func TestDeletedTenantLeavesNoTrace(t *testing.T) {
 		t.Errorf("using the id again gave %v, want Conflict", r.Outcome)
 	}
 	r := j.apply(0, CreateTenant{PublicID: "ten_3", Slug: mark})
-	if wantEqual(t, "outcome of using the slug again", r.Outcome, TenantCreated) {
-		wantEqual(t, "id of the new tenant", r.Tenant.ID, 3)
+	if assert.Equal(t, "outcome of using the slug again", r.Outcome, TenantCreated) {
+		assert.Equal(t, "id of the new tenant", r.Tenant.ID, 3)
 	}
-	wantEqual(t, "number of tenants", len(j.m.Directory().Tenants()), 2)
+	assert.Equal(t, "number of tenants", len(j.m.Directory().Tenants()), 2)
 	j.advance(noon2026 + 400*dayMs)
 	if j.m.Records() != 0 || j.m.RecordBytes() != 0 {
 		t.Errorf("%d records of %d bytes are counted after all have expired, want none", j.m.Records(), j.m.RecordBytes())
@@ -272,14 +273,14 @@ func TestNothingChangesATenantThatIsBeingDeleted(t *testing.T) {
 	j.advance(noon2026 + 400*dayMs) // the dead letter would cause a warning
 	j.finishDeletion(1, nil)
 	d := j.m.Directory()
-	wantEqual(t, "accepted events", j.m.acceptedEvents, 2)
-	wantEqual(t, "locks", j.m.Locks(), 0)
-	wantEqual(t, "days with usage", len(j.m.UsageDays(1, 0, math.MaxInt32)), 0)
-	wantEqual(t, `TenantByName("ten_1")`, d.TenantByName("ten_1"), nil)
+	assert.Equal(t, "accepted events", j.m.acceptedEvents, 2)
+	assert.Equal(t, "locks", j.m.Locks(), 0)
+	assert.Equal(t, "days with usage", len(j.m.UsageDays(1, 0, math.MaxInt32)), 0)
+	assert.Equal(t, `TenantByName("ten_1")`, d.TenantByName("ten_1"), nil)
 	if d.DeletedTenant("ten_1") == nil {
 		t.Error(`DeletedTenant("ten_1") = nil, want the tenant`)
 	}
-	wantEqual(t, `DeletedTenant("acme")`, d.DeletedTenant("acme"), nil)
+	assert.Equal(t, `DeletedTenant("acme")`, d.DeletedTenant("acme"), nil)
 }
 
 func TestDeleteRecordsSparesLiveLocksAndLaterResults(t *testing.T) {
@@ -302,12 +303,12 @@ func TestDeleteRecordsSparesLiveLocksAndLaterResults(t *testing.T) {
 
 	cmd := DeleteRecords{Tenant: 1, Scope: "orders", Prefix: "ann@"}
 	p := DeletionPreview{Of: cmd}
-	wantEqual(t, "PreviewLocks", j.m.PreviewLocks(&p, 0), false)
-	wantEqual(t, "Preview", j.m.RecordLog().Preview(&p, 0), false)
-	wantEqual(t, "records in the preview", p.Records, 2*MaxStepItems)
-	wantEqual(t, "locks in the preview", p.Locks, 2)
-	wantEqual(t, "kept locks in the preview", p.KeptLocks, 2)
-	wantEqual(t, "examples in the preview", len(p.Examples), 10)
+	assert.Equal(t, "PreviewLocks", j.m.PreviewLocks(&p, 0), false)
+	assert.Equal(t, "Preview", j.m.RecordLog().Preview(&p, 0), false)
+	assert.Equal(t, "records in the preview", p.Records, 2*MaxStepItems)
+	assert.Equal(t, "locks in the preview", p.Locks, 2)
+	assert.Equal(t, "kept locks in the preview", p.KeptLocks, 2)
+	assert.Equal(t, "examples in the preview", len(p.Examples), 10)
 	number := j.apply(0, Audited{goldenBy, cmd}).Count
 	if r := j.apply(0, Audited{goldenBy, cmd}); r.Outcome != OK || r.Count != number {
 		t.Errorf("the same request gave %+v, want OK with Count %d", r, number)
@@ -331,11 +332,11 @@ func TestDeleteRecordsSparesLiveLocksAndLaterResults(t *testing.T) {
 		return true
 	})
 	deletion := j.deletion(number)
-	wantEqual(t, "deleted records", deletion.Records, 2*MaxStepItems-1)
-	wantEqual(t, "deleted locks", deletion.Locks, 1)
-	wantEqual(t, "kept locks", deletion.KeptLocks, 3)
-	wantEqual(t, "prefix of the ended deletion", deletion.Prefix, "")
-	wantEqual(t, "scope of the ended deletion", deletion.Scope, "")
+	assert.Equal(t, "deleted records", deletion.Records, 2*MaxStepItems-1)
+	assert.Equal(t, "deleted locks", deletion.Locks, 1)
+	assert.Equal(t, "kept locks", deletion.KeptLocks, 3)
+	assert.Equal(t, "prefix of the ended deletion", deletion.Prefix, "")
+	assert.Equal(t, "scope of the ended deletion", deletion.Scope, "")
 	for _, key := range []string{"ann@7", "ann@new", "ann@done", "ann@live", "ann@taken", "ann@lapsed"} {
 		stay = append(stay, recordID(key))
 	}
@@ -344,7 +345,7 @@ func TestDeleteRecordsSparesLiveLocksAndLaterResults(t *testing.T) {
 			t.Errorf("%v is deleted, want it kept", id)
 		}
 	}
-	wantEqual(t, "records after the deletion", j.m.Records(), 8)
+	assert.Equal(t, "records after the deletion", j.m.Records(), 8)
 	if audit := dumpAudit(j.m); strings.Contains(strings.Join(audit, ""), "ann@") {
 		t.Errorf("the audit log is %v, want it without the prefix ann@", audit)
 	}
@@ -352,8 +353,8 @@ func TestDeleteRecordsSparesLiveLocksAndLaterResults(t *testing.T) {
 	j.must(Delete{ID: recordID("ann@taken")}, Delete{ID: recordID("ann@lapsed")})
 	j.finishDeletion(j.apply(0, cmd).Count, nil)
 	j.must(lockOf(recordID("ann@done"), dayMs))
-	wantEqual(t, "records after a second deletion", j.m.Records(), 5)
-	wantEqual(t, "stored bytes after a second deletion", j.m.StoredBytes(1), untouched)
+	assert.Equal(t, "records after a second deletion", j.m.Records(), 5)
+	assert.Equal(t, "stored bytes after a second deletion", j.m.StoredBytes(1), untouched)
 }
 
 func TestDeletionGoesOnInARestoredBackup(t *testing.T) {
@@ -378,8 +379,8 @@ func TestDeletionGoesOnInARestoredBackup(t *testing.T) {
 		}
 		return false // the leader has not noticed
 	})
-	wantEqual(t, "records after the deletion", j.m.Records(), 0)
-	wantEqual(t, "deleted records", j.deletion(number).Records, MaxStepItems+1)
+	assert.Equal(t, "records after the deletion", j.m.Records(), 0)
+	assert.Equal(t, "deleted records", j.deletion(number).Records, MaxStepItems+1)
 }
 
 func TestDeletionsOfATenantAreLimited(t *testing.T) {
@@ -409,11 +410,11 @@ func TestDeleteRecordsIgnoresDates(t *testing.T) {
 			j.must(lockOf(recordID("later"), dayMs), saved(recordID("later"), body))
 			j.m = mustRestore(t, written(t, j.m.Snapshot()))
 			j.finishDeletion(number, nil)
-			wantEqual(t, name+": state of the older result", j.m.View(recordID("older")).State, StateAbsent)
+			assert.Equal(t, name+": state of the older result", j.m.View(recordID("older")).State, StateAbsent)
 			later := j.m.View(recordID("later")).Record
-			wantEqual(t, name+": body of the later result", string(later.Body), body)
-			wantEqual(t, name+": date of the later result", later.CreatedAtMs, noon2026)
-			wantEqual(t, name+": owner of the later result", string(later.Owner), "o")
+			assert.Equal(t, name+": body of the later result", string(later.Body), body)
+			assert.Equal(t, name+": date of the later result", later.CreatedAtMs, noon2026)
+			assert.Equal(t, name+": owner of the later result", string(later.Owner), "o")
 		}
 	}
 }

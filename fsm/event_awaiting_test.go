@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // keepingJournal has a tenant with one source, a plan and a payload policy, at Level6.
@@ -52,8 +54,8 @@ func TestHowLongAPayloadIsKept(t *testing.T) {
 		}
 		j.advance(j.m.ClockMs() + 1)
 		what := fmt.Sprintf("%+v: after the retention, ", c)
-		wantEqual(t, what+"form of the payload", j.m.Event(1, id).Form, PayloadNone)
-		wantEqual(t, what+"awaiting events", j.m.AwaitingEvents(1).Count, 0)
+		assert.Equal(t, what+"form of the payload", j.m.Event(1, id).Form, PayloadNone)
+		assert.Equal(t, what+"awaiting events", j.m.AwaitingEvents(1).Count, 0)
 	}
 }
 
@@ -68,12 +70,12 @@ func TestAwaitingEventIsReplayedOnceADestinationTakesIt(t *testing.T) {
 		j.send(1, 9)
 		e := j.send(1, 9).Event
 		replay := ReplayEvents{Tenant: 1, Events: []EventID{e.ID}, Nonce: "rpl"}
-		wantEqual(t, "replayed events before "+name, j.apply(0, replay).Count, 0)
+		assert.Equal(t, "replayed events before "+name, j.apply(0, replay).Count, 0)
 		awaiting := j.m.AwaitingEvents(1)
-		if wantEqual(t, "awaiting events before "+name, awaiting.Count, 2) {
-			wantEqual(t, "newest awaiting event before "+name, awaiting.Newest.ID, e.ID)
+		if assert.Equal(t, "awaiting events before "+name, awaiting.Count, 2) {
+			assert.Equal(t, "newest awaiting event before "+name, awaiting.Newest.ID, e.ID)
 		}
-		wantEqual(t, "LastTakenAtMs before "+name, awaiting.LastTakenAtMs, 0)
+		assert.Equal(t, "LastTakenAtMs before "+name, awaiting.LastTakenAtMs, 0)
 		fix(j)
 		j.apply(0, replay)
 		due := j.m.DueEvents(j.m.ClockMs(), upTo(9))
@@ -82,7 +84,7 @@ func TestAwaitingEventIsReplayedOnceADestinationTakesIt(t *testing.T) {
 		} else if j.m.directory.SourceByID(due[0].Source).CallbackURL == "" {
 			t.Errorf("after %s: the event is due at destination %d, want one that has a URL", name, due[0].Source)
 		}
-		wantEqual(t, "awaiting events after "+name, j.m.AwaitingEvents(1).Count, 1)
+		assert.Equal(t, "awaiting events after "+name, j.m.AwaitingEvents(1).Count, 1)
 	}
 }
 
@@ -106,7 +108,7 @@ func TestMetadataOnlyKeepsNoRejectedPayload(t *testing.T) {
 	j.apply(0, toLevel7)
 	j.setPatterns("none")
 	e := j.apply(0, anEvent("e")).Event
-	wantEqual(t, "Unmatched of the rejected event", e.Unmatched(), true)
+	assert.Equal(t, "Unmatched of the rejected event", e.Unmatched(), true)
 	if payload := j.m.EventPayload(1, e.ID); payload != nil {
 		t.Errorf("payload of the rejected event = %q, want nil", payload)
 	}
@@ -246,6 +248,6 @@ func TestUnmatchedResendSupersedesTheFirstDestinationsEvent(t *testing.T) {
 		j.advance(e.SweepAtMs)
 	}
 	r := j.apply(0, repetition("e"))
-	wantEqual(t, "outcome of the resend", r.Outcome, EventAccepted)
-	wantEqual(t, "state of the second destination's record", j.m.View(dedupeID(1, 2, "e")).State, StateCompleted)
+	assert.Equal(t, "outcome of the resend", r.Outcome, EventAccepted)
+	assert.Equal(t, "state of the second destination's record", j.m.View(dedupeID(1, 2, "e")).State, StateCompleted)
 }

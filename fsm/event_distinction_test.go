@@ -6,6 +6,8 @@ import (
 	"unicode/utf8"
 
 	"pgregory.net/rapid"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func distinct(id, distinction string, nonce uint64) AcceptEvent {
@@ -37,7 +39,7 @@ func TestDistinctions(t *testing.T) {
 	long := strings.Repeat("é", MaxKeyBytes/2)
 	expect("the longest id", 0, distinct(long, "aa", 8), EventAccepted, long)
 	r := j.apply(0, distinct(long, "bb", 9))
-	mustEqual(t, "outcome of another event with the longest id", r.Outcome, EventAccepted)
+	assert.MustEqual(t, "outcome of another event with the longest id", r.Outcome, EventAccepted)
 	id := r.Event.ProviderID
 	if len(id) > MaxKeyBytes {
 		t.Errorf("the stored id has %d bytes, want at most %d", len(id), MaxKeyBytes)
@@ -153,7 +155,7 @@ func TestRepeats(t *testing.T) {
 	if state := j.m.ViewAt(dedupeID(1, 1, "e/000000000000000a"), later).State; state == StateCompleted {
 		t.Errorf("the record of an event that is never repeated is %v, want it forgotten early", state)
 	}
-	wantEqual(t, "state of another event's record", j.m.ViewAt(dedupeID(1, 1, "e"), later).State, StateCompleted)
+	assert.Equal(t, "state of another event's record", j.m.ViewAt(dedupeID(1, 1, "e"), later).State, StateCompleted)
 }
 
 func TestResendUnderTheFormerIDIsRememberedByIt(t *testing.T) {

@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
+)
 
 func TestForgetEventLetsOneResendThrough(t *testing.T) {
 	t.Parallel()
@@ -18,20 +22,20 @@ func TestForgetEventLetsOneResendThrough(t *testing.T) {
 		j := keepingJournal(t, Plan{}, PayloadMetadataOnly)
 		first := j.apply(0, anEvent("e")).Event
 		forget := ForgetEvent{1, first.ID}
-		wantEqual(t, name+": forgotten events while the event is queued", j.apply(0, forget).Count, 0)
+		assert.Equal(t, name+": forgotten events while the event is queued", j.apply(0, forget).Count, 0)
 		j.attempt(first, DeliverySucceeded)
-		wantEqual(t, name+": forgotten events after the delivery", j.apply(0, forget).Count, 1)
-		wantEqual(t, name+": Forgotten of the delivered event", j.m.Event(1, first.ID).Forgotten, true)
+		assert.Equal(t, name+": forgotten events after the delivery", j.apply(0, forget).Count, 1)
+		assert.Equal(t, name+": Forgotten of the delivered event", j.m.Event(1, first.ID).Forgotten, true)
 		if r := j.apply(0, anEvent("e")); r.Event.ID != first.ID {
 			t.Errorf("%s: the retried proposal made %+v, want the event %v", name, r.Event, first.ID)
 		}
 		meanwhile(j, first)
 		resend := j.apply(0, repetition("e"))
-		if wantEqual(t, name+": outcome of the resend", resend.Outcome, EventAccepted) {
-			wantEqual(t, name+": Resent of the new event", resend.Event.Resent, true)
-			wantEqual(t, name+": status of the new event", resend.Event.Status, EventQueued)
+		if assert.Equal(t, name+": outcome of the resend", resend.Outcome, EventAccepted) {
+			assert.Equal(t, name+": Resent of the new event", resend.Event.Resent, true)
+			assert.Equal(t, name+": status of the new event", resend.Event.Status, EventQueued)
 		}
-		wantEqual(t, name+": forgotten events after the resend", j.apply(0, forget).Count, 0)
+		assert.Equal(t, name+": forgotten events after the resend", j.apply(0, forget).Count, 0)
 		if r := j.apply(0, typed("e", "t", 9)); r.Outcome != EventDuplicate {
 			t.Errorf("%s: the second resend gave %v, want EventDuplicate", name, r.Outcome)
 		}
@@ -55,7 +59,7 @@ func TestForgetEventConcernsOneDestination(t *testing.T) {
 		t.Errorf("the audit log ends with %+v, want the action event.forget", entries[len(entries)-1])
 	}
 	ids := j.m.stored.of(1, j.m.ClockMs())
-	wantEqual(t, "outcome of the resend", j.apply(0, typed("e", "invoice.paid", 2)).Outcome, EventAccepted)
-	wantEqual(t, "bytes of the ids after the resend", j.m.stored.of(1, j.m.ClockMs()), ids)
+	assert.Equal(t, "outcome of the resend", j.apply(0, typed("e", "invoice.paid", 2)).Outcome, EventAccepted)
+	assert.Equal(t, "bytes of the ids after the resend", j.m.stored.of(1, j.m.ClockMs()), ids)
 	j.wantCopies(t, "e", "billing:processed paid:processed paid:queued")
 }

@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const lateDestination SourceID = 4
@@ -31,9 +33,9 @@ func (j *journal) replayAllTo(to SourceID, nonce string) ReplayTo {
 func (j *journal) wantChanged(t *testing.T, atMs int64, cmd Command, want int64) {
 	t.Helper()
 	r := j.apply(atMs, cmd)
-	wantEqual(t, "outcome", r.Outcome, EventsChanged)
-	wantEqual(t, "changed events", r.Count, want)
-	wantEqual(t, "source whose quota stopped the command", r.Source, nil)
+	assert.Equal(t, "outcome", r.Outcome, EventsChanged)
+	assert.Equal(t, "changed events", r.Count, want)
+	assert.Equal(t, "source whose quota stopped the command", r.Source, nil)
 }
 
 func TestReplayToGivesOneEvent(t *testing.T) {
@@ -45,20 +47,20 @@ func TestReplayToGivesOneEvent(t *testing.T) {
 			j.wantChanged(t, j.m.ClockMs()+waitMs, cmd, 1)
 			j.wantCopies(t, "e", "billing:queued paid:queued late:queued")
 			copied := eventBySeq(j.m, 3)
-			wantEqual(t, "payload of the copy", string(copied.Payload), "sealed")
-			wantEqual(t, "ReceivedAtMs of the copy", copied.ReceivedAtMs, eventBySeq(j.m, 1).ReceivedAtMs)
+			assert.Equal(t, "payload of the copy", string(copied.Payload), "sealed")
+			assert.Equal(t, "ReceivedAtMs of the copy", copied.ReceivedAtMs, eventBySeq(j.m, 1).ReceivedAtMs)
 			j.apply(0, report(j, 3, DeliverySucceeded))
 			j.wantChanged(t, 0, cmd, 0)
 			j.apply(0, typed("e", "invoice.paid", 2))
 			late := j.listed(EventQuery{Destination: "late"})
-			mustEqual(t, "events of the destination after a resend", len(late), 1)
-			mustEqual(t, "duplicates after a resend", late[0].Duplicates, 1)
-			mustEqual(t, "status after a resend", late[0].Status, EventProcessed)
+			assert.MustEqual(t, "events of the destination after a resend", len(late), 1)
+			assert.MustEqual(t, "duplicates after a resend", late[0].Duplicates, 1)
+			assert.MustEqual(t, "status after a resend", late[0].Status, EventProcessed)
 			cmd.Nonce = "second"
 			j.wantChanged(t, j.m.ClockMs()+waitMs, cmd, 1)
 			late = j.listed(EventQuery{Destination: "late"})
-			mustEqual(t, "events of the destination after another replay", len(late), 1)
-			wantEqual(t, "status after another replay", late[0].Status, EventQueued)
+			assert.MustEqual(t, "events of the destination after another replay", len(late), 1)
+			assert.Equal(t, "status after another replay", late[0].Status, EventQueued)
 		})
 	}
 }
@@ -111,11 +113,11 @@ func TestReplayToKeepsLimits(t *testing.T) {
 	j.apply(0, report(j, j.listed(EventQuery{Destination: "late"})[0].ID.Seq, DeliveryFailed))
 	// The destination may have two thirds of nine events. It has two already, and one of them is the dead letter.
 	r := j.apply(0, cmd)
-	wantEqual(t, "replayed events", r.Count, 4)
+	assert.Equal(t, "replayed events", r.Count, 4)
 	if r.Source == nil {
 		t.Error("Source = nil, want the destination whose quota stopped the replay")
 	}
-	wantEqual(t, "dead letters", len(j.listed(EventQuery{Status: EventFailed})), 1)
+	assert.Equal(t, "dead letters", len(j.listed(EventQuery{Status: EventFailed})), 1)
 
 	other := aSource()
 	other.PublicID, other.Name = "src_other", "other"
@@ -125,7 +127,7 @@ func TestReplayToKeepsLimits(t *testing.T) {
 		t.Errorf("an unknown destination: %+v, want NotFound", r)
 	}
 	largest := ReplayTo{Events: make([]EventID, MaxEventsPerReplayTo), PayloadBytes: MaxReplayToBytes}
-	wantEqual(t, "work of the largest command", j.m.Directory().ExtraWork(largest), MaxEntryWork)
+	assert.Equal(t, "work of the largest command", j.m.Directory().ExtraWork(largest), MaxEntryWork)
 	if MaxReplayToBytes < MaxLargeEventPayloadBytes {
 		t.Errorf("MaxReplayToBytes = %d, want at least the largest payload, %d", MaxReplayToBytes, MaxLargeEventPayloadBytes)
 	}
@@ -156,7 +158,7 @@ func TestCopyEvictsNoPayload(t *testing.T) {
 	}
 	j.apply(0, aDestination("late"))
 	r := j.apply(0, ReplayTo{Tenant: 1, Destination: 2, Events: ids[6:], PayloadBytes: MaxReplayToBytes, Nonce: "n"})
-	wantEqual(t, "copies, in place of the event without a payload", r.Count, 1)
+	assert.Equal(t, "copies, in place of the event without a payload", r.Count, 1)
 	if r.Source == nil {
 		t.Error("Source = nil, want the destination whose quota stopped the replay")
 	}
@@ -201,6 +203,6 @@ func TestReplayToAfterAResendOfAnUnmatchedEvent(t *testing.T) {
 		j.apply(0, j.replayAllTo(1, "to default"))
 
 		queued := j.listed(EventQuery{Destination: DefaultDestination, Status: EventQueued})
-		wantEqual(t, "events for the first destination in "+level.Version, len(queued), wantQueued)
+		assert.Equal(t, "events for the first destination in "+level.Version, len(queued), wantQueued)
 	}
 }

@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
+)
 
 func (j *journal) setDestination(url string) {
 	s := *j.m.Directory().SourceByID(1)
@@ -90,7 +94,7 @@ func TestEventsThatAreSentAgain(t *testing.T) {
 			if r.Outcome != EventAccepted {
 				continue
 			}
-			wantEqual(t, name+": status of the new event", r.Event.Status, EventQueued)
+			assert.Equal(t, name+": status of the new event", r.Event.Status, EventQueued)
 			if old := eventBySeq(j.m, 1); old != nil && old.hasFullPayload() {
 				t.Errorf("%s: the old event is %+v, want it without its full payload", name, old)
 			}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/syllecta/syllecta/fsm/internal/tree"
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -98,11 +99,11 @@ func TestAcceptEvent(t *testing.T) {
 	t.Parallel()
 	j := connectedJournal(t, Plan{})
 	r := j.apply(noon2026+1, anEvent("evt_1"))
-	mustEqual(t, "outcome of the first request", r.Outcome, EventAccepted)
-	mustEqual(t, "status", r.Event.Status, EventQueued)
-	mustEqual(t, "id", r.Event.ID, EventID{1, 7})
-	mustEqual(t, "NextAtMs", r.Event.NextAtMs, noon2026+1)
-	mustEqual(t, "form of the payload", r.Event.Form, PayloadWhole)
+	assert.MustEqual(t, "outcome of the first request", r.Outcome, EventAccepted)
+	assert.MustEqual(t, "status", r.Event.Status, EventQueued)
+	assert.MustEqual(t, "id", r.Event.ID, EventID{1, 7})
+	assert.MustEqual(t, "NextAtMs", r.Event.NextAtMs, noon2026+1)
+	assert.MustEqual(t, "form of the payload", r.Event.Form, PayloadWhole)
 	for n := range 20 {
 		again := anEvent("evt_1")
 		again.Nonce = uint64(100 + n)
@@ -111,13 +112,13 @@ func TestAcceptEvent(t *testing.T) {
 		}
 		r = j.apply(noon2026+2+int64(n), again)
 		what := fmt.Sprint("repetition ", n)
-		mustEqual(t, what+": outcome", r.Outcome, EventDuplicate)
-		mustEqual(t, what+": duplicates", r.Event.Duplicates, uint64(n+1))
-		mustEqual(t, what+": mismatch", r.Event.Mismatch, n >= 5)
+		assert.MustEqual(t, what+": outcome", r.Outcome, EventDuplicate)
+		assert.MustEqual(t, what+": duplicates", r.Event.Duplicates, uint64(n+1))
+		assert.MustEqual(t, what+": mismatch", r.Event.Mismatch, n >= 5)
 
 		retried := j.apply(0, again)
-		mustEqual(t, what+", retried by its proposer: outcome", retried.Outcome, EventDuplicate)
-		mustEqual(t, what+", retried by its proposer: duplicates", retried.Event.Duplicates, uint64(n+1))
+		assert.MustEqual(t, what+", retried by its proposer: outcome", retried.Outcome, EventDuplicate)
+		assert.MustEqual(t, what+", retried by its proposer: duplicates", retried.Event.Duplicates, uint64(n+1))
 	}
 	if got := r.Event.KeptDuplicates; len(got) != MaxKeptDuplicates || got[MaxKeptDuplicates-1] != noon2026+21 {
 		t.Errorf("repetitions kept: %v, want %d that end with %d", got, MaxKeptDuplicates, noon2026+21)
@@ -198,15 +199,15 @@ func TestStatusOfNewEvents(t *testing.T) {
 		}
 		j.entry(noon2026, tt.before...)
 		r := j.apply(noon2026, anEvent("x"))
-		if !wantEqual(t, tt.name+": outcome", r.Outcome, tt.outcome) {
+		if !assert.Equal(t, tt.name+": outcome", r.Outcome, tt.outcome) {
 			continue
 		}
 		if r.Event != nil {
-			wantEqual(t, tt.name+": status", r.Event.Status, tt.status)
-			wantEqual(t, tt.name+": form of the payload", r.Event.Form, tt.form)
+			assert.Equal(t, tt.name+": status", r.Event.Status, tt.status)
+			assert.Equal(t, tt.name+": form of the payload", r.Event.Form, tt.form)
 		}
 		if tt.outcome == UsageLimitExceeded {
-			wantEqual(t, tt.name+": limit", r.Limit, 1)
+			assert.Equal(t, tt.name+": limit", r.Limit, 1)
 			if r.ResetAtMs <= noon2026 {
 				t.Errorf("%s: ResetAtMs = %d, want it after %d", tt.name, r.ResetAtMs, noon2026)
 			}
@@ -220,10 +221,10 @@ func TestReportAttempt(t *testing.T) {
 	j.apply(noon2026, anEvent("e"))
 	late := report(j, 1, DeliverySucceeded)
 	r := j.apply(noon2026+10, report(j, 1, DeliveryRetry))
-	mustEqual(t, "outcome of the report", r.Outcome, AttemptNoted)
-	mustEqual(t, "NextAtMs after the first attempt", r.Event.NextAtMs, noon2026+5_000)
-	mustEqual(t, "Attempts after the first attempt", r.Event.Attempts, 1)
-	mustEqual(t, "ScheduleAttempts after the first attempt", r.Event.ScheduleAttempts, 1)
+	assert.MustEqual(t, "outcome of the report", r.Outcome, AttemptNoted)
+	assert.MustEqual(t, "NextAtMs after the first attempt", r.Event.NextAtMs, noon2026+5_000)
+	assert.MustEqual(t, "Attempts after the first attempt", r.Event.Attempts, 1)
+	assert.MustEqual(t, "ScheduleAttempts after the first attempt", r.Event.ScheduleAttempts, 1)
 	if r := j.apply(noon2026+11, late); r.Outcome != Conflict {
 		t.Errorf("a report of an attempt that was reported: %+v, want Conflict", r)
 	}
@@ -241,24 +242,24 @@ func TestReportAttempt(t *testing.T) {
 		t.Errorf("replay: %+v, want EventsChanged with Count 1", r)
 	}
 	replayed := eventBySeq(j.m, 1)
-	wantEqual(t, "Status after the replay", replayed.Status, EventQueued)
-	wantEqual(t, "ScheduleAttempts after the replay", replayed.ScheduleAttempts, 0)
-	wantEqual(t, "Attempts after the replay", replayed.Attempts, 2)
-	wantEqual(t, "Replay after the replay", replayed.Replay, "n")
-	wantEqual(t, "Replays after the replay", replayed.Replays, 1)
+	assert.Equal(t, "Status after the replay", replayed.Status, EventQueued)
+	assert.Equal(t, "ScheduleAttempts after the replay", replayed.ScheduleAttempts, 0)
+	assert.Equal(t, "Attempts after the replay", replayed.Attempts, 2)
+	assert.Equal(t, "Replay after the replay", replayed.Replay, "n")
+	assert.Equal(t, "Replays after the replay", replayed.Replays, 1)
 	if r := j.apply(noon2026+13, replay); r.Count != 0 {
 		t.Errorf("replay of a queued event: %+v, want Count 0", r)
 	}
 	done := report(j, 1, DeliverySucceeded)
 	done.SetPayload, done.Form, done.Payload = true, PayloadPartial, []byte("less")
 	delivered := j.apply(noon2026+14, done).Event
-	wantEqual(t, "Status after the delivery", delivered.Status, EventProcessed)
-	wantEqual(t, "Payload after the delivery", string(delivered.Payload), "less")
-	wantEqual(t, "SweepAtMs after the delivery", delivered.SweepAtMs, noon2026+14+DefaultPayloadRetentionMs)
+	assert.Equal(t, "Status after the delivery", delivered.Status, EventProcessed)
+	assert.Equal(t, "Payload after the delivery", string(delivered.Payload), "less")
+	assert.Equal(t, "SweepAtMs after the delivery", delivered.SweepAtMs, noon2026+14+DefaultPayloadRetentionMs)
 	u := j.m.UsageDays(1, 0, DayOf(MaxTimestampMs))[0]
-	wantEqual(t, "counted events", u.Count(MeterEvents), 1)
-	wantEqual(t, "counted deliveries", u.Count(MeterDeliveries), 1)
-	wantEqual(t, "counted delivery failures", u.Count(MeterDeliveryFailures), 2)
+	assert.Equal(t, "counted events", u.Count(MeterEvents), 1)
+	assert.Equal(t, "counted deliveries", u.Count(MeterDeliveries), 1)
+	assert.Equal(t, "counted delivery failures", u.Count(MeterDeliveryFailures), 2)
 }
 
 // TestDisabledDestination: the cluster disables a source whose destination is gone. Its events wait until it is
@@ -269,9 +270,9 @@ func TestDisabledDestination(t *testing.T) {
 	j.apply(noon2026, anEvent("e"))
 	j.apply(noon2026, report(j, 1, DeliveryDisable))
 	s := j.m.Directory().SourceByID(1)
-	mustEqual(t, "Disabled of the source", s.Disabled, true)
-	mustEqual(t, "DisabledReason of the source", s.DisabledReason, goneReason)
-	mustEqual(t, "status of the event", eventBySeq(j.m, 1).StatusIn(j.m.Directory()), EventHeld)
+	assert.MustEqual(t, "Disabled of the source", s.Disabled, true)
+	assert.MustEqual(t, "DisabledReason of the source", s.DisabledReason, goneReason)
+	assert.MustEqual(t, "status of the event", eventBySeq(j.m, 1).StatusIn(j.m.Directory()), EventHeld)
 	if entries := entriesOf(j.m); entries[len(entries)-1].Action != "source.update" || entries[len(entries)-1].By != clusterActor {
 		t.Errorf("audited as %+v, want source.update by %+v", entries[len(entries)-1], clusterActor)
 	}
@@ -364,7 +365,7 @@ func TestRoomForEvents(t *testing.T) {
 	}
 	wantRoom := func(what string, dropped, kept uint64) {
 		t.Helper()
-		wantEqual(t, what+": outcome", send(2).Outcome, EventAccepted)
+		assert.Equal(t, what+": outcome", send(2).Outcome, EventAccepted)
 		if eventBySeq(j.m, dropped) != nil {
 			t.Errorf("%s: event %d is kept, want it evicted", what, dropped)
 		}
@@ -704,16 +705,16 @@ func TestRetriedProposalIsNoDuplicate(t *testing.T) {
 	accept := AcceptEvent{Tenant: 1, Source: put.Source.ID, Nonce: 7, ProviderID: "evt_1", Payload: []byte("sealed")}
 	first := j.apply(noon2026, accept)
 	again := j.apply(noon2026+1, accept)
-	mustEqual(t, "outcome of the proposal", first.Outcome, EventAccepted)
-	wantEqual(t, "outcome of the retried proposal", again.Outcome, EventAccepted)
+	assert.MustEqual(t, "outcome of the proposal", first.Outcome, EventAccepted)
+	assert.Equal(t, "outcome of the retried proposal", again.Outcome, EventAccepted)
 	if !sameEvent(again.Event, first.Event) {
 		t.Errorf("event of the retried proposal = %+v, want %+v", again.Event, first.Event)
 	}
 	accept.Nonce = 8
 	repeated := j.apply(noon2026+2, accept)
-	if wantEqual(t, "outcome of the repetition", repeated.Outcome, EventDuplicate) {
-		wantEqual(t, "event of the repetition", repeated.Event.ID, first.Event.ID)
-		wantEqual(t, "duplicates", repeated.Event.Duplicates, 1)
+	if assert.Equal(t, "outcome of the repetition", repeated.Outcome, EventDuplicate) {
+		assert.Equal(t, "event of the repetition", repeated.Event.ID, first.Event.ID)
+		assert.Equal(t, "duplicates", repeated.Event.Duplicates, 1)
 	}
 	if _, events := j.m.EventUsage(1); events != 1 {
 		t.Errorf("%d events are counted, want 1", events)
@@ -748,15 +749,15 @@ func TestDeadLettersExpire(t *testing.T) {
 		t.Errorf("warned too early: %s, want no warning", got)
 	}
 	j.advance(failed + 50*dayMs) // as if the cluster had been down
-	wantEqual(t, "warnings", warningsOf(j.m), "events.undelivered.expiring")
-	wantEqual(t, "form of the payload after the warning", eventBySeq(j.m, 1).Form, PayloadWhole)
+	assert.Equal(t, "warnings", warningsOf(j.m), "events.undelivered.expiring")
+	assert.Equal(t, "form of the payload after the warning", eventBySeq(j.m, 1).Form, PayloadWhole)
 	j.advance(failed + 52*dayMs)
 	if e := eventBySeq(j.m, 1); e == nil || e.Form != PayloadNone {
 		t.Errorf("two days after the warning: %+v, want the event without its payload", e)
 	}
 	j.advance(failed + 101*dayMs)
-	wantEqual(t, "first dead letter after the retention", eventBySeq(j.m, 1), nil)
-	wantEqual(t, "second dead letter after the retention", eventBySeq(j.m, 2), nil)
+	assert.Equal(t, "first dead letter after the retention", eventBySeq(j.m, 1), nil)
+	assert.Equal(t, "second dead letter after the retention", eventBySeq(j.m, 2), nil)
 	if e := eventBySeq(j.m, 3); e == nil || e.Form != PayloadWhole {
 		t.Errorf("the event with attempts to come is %+v, want it kept with the whole payload", e)
 	}
@@ -771,17 +772,17 @@ func TestReplayBringsTheNextAttemptForward(t *testing.T) {
 	j.apply(noon2026, report(j, 1, DeliveryRetry))
 	replay := ReplayEvents{Tenant: 1, Events: []EventID{eventBySeq(j.m, 1).ID}, Nonce: "n"}
 	r := j.apply(noon2026+1, replay)
-	wantEqual(t, "replayed events", r.Count, 1)
+	assert.Equal(t, "replayed events", r.Count, 1)
 	e := eventBySeq(j.m, 1)
-	wantEqual(t, "NextAtMs after the replay", e.NextAtMs, noon2026+1)
-	wantEqual(t, "ScheduleAttempts after the replay", e.ScheduleAttempts, 0)
-	wantEqual(t, "Attempts after the replay", e.Attempts, 1)
-	wantEqual(t, "replayed events while the event is due", j.apply(noon2026+2, replay).Count, 0)
+	assert.Equal(t, "NextAtMs after the replay", e.NextAtMs, noon2026+1)
+	assert.Equal(t, "ScheduleAttempts after the replay", e.ScheduleAttempts, 0)
+	assert.Equal(t, "Attempts after the replay", e.Attempts, 1)
+	assert.Equal(t, "replayed events while the event is due", j.apply(noon2026+2, replay).Count, 0)
 	j.apply(noon2026+3, report(j, 1, DeliveryRetry))
 	s := *j.m.Directory().SourceByID(1)
 	s.Disabled = true
 	j.apply(noon2026+4, PutSource{Source: s, IfRevision: s.Revision})
-	wantEqual(t, "replayed events while the source is disabled", j.apply(noon2026+5, replay).Count, 0)
+	assert.Equal(t, "replayed events while the source is disabled", j.apply(noon2026+5, replay).Count, 0)
 }
 
 // TestIgnoredEventsCanBeReplayed: an event that was ignored by mistake can still be delivered, whatever the payload
@@ -792,9 +793,9 @@ func TestIgnoredEventsCanBeReplayed(t *testing.T) {
 	j.apply(noon2026, anEvent("e"))
 	ids := []EventID{eventBySeq(j.m, 1).ID}
 	j.apply(noon2026, IgnoreEvents{Tenant: 1, Events: ids})
-	wantEqual(t, "replayed events", j.apply(noon2026, ReplayEvents{Tenant: 1, Events: ids, Nonce: "n"}).Count, 1)
-	wantEqual(t, "form of the payload after the replay", eventBySeq(j.m, 1).Form, PayloadWhole)
+	assert.Equal(t, "replayed events", j.apply(noon2026, ReplayEvents{Tenant: 1, Events: ids, Nonce: "n"}).Count, 1)
+	assert.Equal(t, "form of the payload after the replay", eventBySeq(j.m, 1).Form, PayloadWhole)
 	j.apply(noon2026, IgnoreEvents{Tenant: 1, Events: ids})
 	j.advance(noon2026 + DefaultPayloadRetentionMs)
-	wantEqual(t, "form of the payload after the retention", eventBySeq(j.m, 1).Form, PayloadNone)
+	assert.Equal(t, "form of the payload after the retention", eventBySeq(j.m, 1).Form, PayloadNone)
 }

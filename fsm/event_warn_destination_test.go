@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // warnedJournal is fannedJournal at Level6, with a source for warnings.
@@ -31,8 +33,8 @@ func (j *journal) wantWarned(t *testing.T, kind string, want ...string) (found [
 			if err := json.Unmarshal([]byte(e.Detail), &about); err != nil {
 				t.Errorf("decode the detail %s of %s: %v", e.Detail, kind, err)
 			}
-			wantEqual(t, "provider in "+kind, about.Provider, "stripe")
-			wantEqual(t, "source in "+kind, about.Source, "default")
+			assert.Equal(t, "provider in "+kind, about.Provider, "stripe")
+			assert.Equal(t, "source in "+kind, about.Source, "default")
 			got, found = append(got, about.Destination), append(found, e)
 		}
 		return true
@@ -57,7 +59,7 @@ func TestFailuresWarnOnceForEachDestination(t *testing.T) {
 		fail("a")
 		fail("b")
 		warnings := j.wantWarned(t, kind, "billing", "paid")
-		mustEqual(t, "warnings of the kind "+kind, len(warnings), 2)
+		assert.MustEqual(t, "warnings of the kind "+kind, len(warnings), 2)
 		if warnings[0].ProviderID == warnings[1].ProviderID {
 			t.Fatalf("%s: both warnings have the key %q, want different keys", kind, warnings[0].ProviderID)
 		}

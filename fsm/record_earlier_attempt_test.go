@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestTakeoversInheritTheEarlierAttempt(t *testing.T) {
@@ -106,9 +108,9 @@ func TestSoleOwner(t *testing.T) {
 		}
 		again := j.apply(j.m.ClockMs(), last)
 		what := fmt.Sprintf("%+v: ", tt)
-		wantEqual(t, what+"SoleOwner of the last claim", got, tt.want)
-		wantEqual(t, what+"SoleOwner of its repetition", again.SoleOwner, tt.want)
-		wantEqual(t, what+"Reentered of its repetition", again.Reentered, true)
+		assert.Equal(t, what+"SoleOwner of the last claim", got, tt.want)
+		assert.Equal(t, what+"SoleOwner of its repetition", again.SoleOwner, tt.want)
+		assert.Equal(t, what+"Reentered of its repetition", again.Reentered, true)
 	}
 }
 
@@ -129,9 +131,9 @@ func TestRecordsNameTheEarlierHolder(t *testing.T) {
 				return
 			}
 			owner, fence, dateMs := earlier.Fields()
-			wantEqual(t, what+": owner of the earlier holder", owner, want)
-			wantEqual(t, what+": fence of the earlier holder", fence, second.Fence)
-			wantEqual(t, what+": date of the earlier holder", dateMs, noon2026+leaseMs)
+			assert.Equal(t, what+": owner of the earlier holder", owner, want)
+			assert.Equal(t, what+": fence of the earlier holder", fence, second.Fence)
+			assert.Equal(t, what+": date of the earlier holder", dateMs, noon2026+leaseMs)
 		}
 		j.m = mustRestore(t, written(t, j.m.Snapshot()))
 		expect("the lock", j.m.View(recordID("k")).Earlier)
@@ -173,7 +175,7 @@ func TestATakeoverLearnsOfADecline(t *testing.T) {
 			j.m = mustRestore(t, written(t, j.m.Snapshot()))
 		}
 		what := fmt.Sprintf("level %d, %s: ", tt.level, tt.steps)
-		wantEqual(t, what+"outcome of the last claim", last.Outcome, Granted)
-		wantEqual(t, what+"EarlierDeclined of the last claim", last.EarlierDeclined, tt.want)
+		assert.Equal(t, what+"outcome of the last claim", last.Outcome, Granted)
+		assert.Equal(t, what+"EarlierDeclined of the last claim", last.EarlierDeclined, tt.want)
 	}
 }

@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // crowd fills a machine with locks and records that all expire at about the same time, and returns when they have.
@@ -52,8 +54,8 @@ func TestReapIsBoundedAndInvisible(t *testing.T) {
 	}
 	j.advance(due)
 	_, ok = j.m.ReapDueMs()
-	wantEqual(t, "reaping is due after all are removed", ok, false)
-	wantEqual(t, "bytes of records after all are removed", j.m.RecordBytes(), 0)
+	assert.Equal(t, "reaping is due after all are removed", ok, false)
+	assert.Equal(t, "bytes of records after all are removed", j.m.RecordBytes(), 0)
 }
 
 // TestReapLeavesNewRecordsAlone uses the keys of expired records again before the old records are removed.
@@ -82,9 +84,9 @@ func TestReapLeavesNewRecordsAlone(t *testing.T) {
 	for i := range n {
 		lock, record := j.m.View(recordID(fmt.Sprint("record ", i))), j.m.View(recordID(fmt.Sprint("lock ", i)))
 		what := fmt.Sprint("key ", i)
-		mustEqual(t, what+": state of the new lock", lock.State, StateLocked)
-		mustEqual(t, what+": state of the new record", record.State, StateCompleted)
-		mustEqual(t, what+": body of the new record", string(record.Record.Body), `2`)
+		assert.MustEqual(t, what+": state of the new lock", lock.State, StateLocked)
+		assert.MustEqual(t, what+": state of the new record", record.State, StateCompleted)
+		assert.MustEqual(t, what+": body of the new record", string(record.Record.Body), `2`)
 	}
 }
 

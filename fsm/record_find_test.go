@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestFindLocks finds a key among more scopes than one call searches, and forgets a scope with its last lock.
@@ -45,7 +47,7 @@ func TestFindLocks(t *testing.T) {
 	if want := []string{"b", "z"}; !slices.Equal(scopes, want) {
 		t.Errorf("the key was found in the scopes %q, want %q", scopes, want)
 	}
-	wantEqual(t, "parts of the search", parts, 3)
+	assert.Equal(t, "parts of the search", parts, 3)
 	if got := j.m.LockScopes(RecordQuery{Tenant: 1, Limit: 3}); !slices.Equal(got, []string{"b", "c", "m0"}) {
 		t.Errorf("the first scopes are %q, want b, c and m0", got)
 	}

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // The digest is what 0.5.0 computes for these entries.
@@ -24,11 +26,11 @@ func TestResultsOfAnEntryHoldNothingLarge(t *testing.T) {
 			held += len(r.Event.Payload)
 		}
 	}
-	wantEqual(t, "bytes that the results hold", held, 0)
-	wantEqual(t, "PayloadBytes of the duplicate", results[0].Event.PayloadBytes(), len(large))
-	wantEqual(t, "outcome of saving another body", results[2].Outcome, AlreadyCompleted)
-	wantEqual(t, "outcome of saving the same body", results[3].Outcome, Stored)
-	wantEqual(t, "outcome of the first claim", results[4].Outcome, Cached)
+	assert.Equal(t, "bytes that the results hold", held, 0)
+	assert.Equal(t, "PayloadBytes of the duplicate", results[0].Event.PayloadBytes(), len(large))
+	assert.Equal(t, "outcome of saving another body", results[2].Outcome, AlreadyCompleted)
+	assert.Equal(t, "outcome of saving the same body", results[3].Outcome, Stored)
+	assert.Equal(t, "outcome of the first claim", results[4].Outcome, Cached)
 	if got, want := j.m.Digest(), uint64(0x24cc4248dc12ff79); got != want {
 		t.Errorf("digest = %#x, want %#x", got, want)
 	}
@@ -44,10 +46,10 @@ func TestOmittedContentIsLoadedOnlyFromItsOwnRecord(t *testing.T) {
 		t.Fatalf("Peek returned a body of %d bytes, want nil", len(rec.Body))
 	}
 	headers, body := rec.Sizes()
-	mustEqual(t, "size of the omitted headers", headers, len(whole.Headers))
-	mustEqual(t, "size of the omitted body", body, len(large))
+	assert.MustEqual(t, "size of the omitted headers", headers, len(whole.Headers))
+	assert.MustEqual(t, "size of the omitted body", body, len(large))
 
-	wantEqual(t, "Load", j.m.Load(&rec), true)
+	assert.Equal(t, "Load", j.m.Load(&rec), true)
 	if !sameRecord(&rec, &whole) {
 		t.Errorf("loaded %+v, want %+v", rec, whole)
 	}

@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
+)
 
 func TestRenew(t *testing.T) {
 	t.Parallel()
@@ -162,8 +166,8 @@ func TestViewAt(t *testing.T) {
 	if got := j.m.ViewAt(recordID("k"), end-10).LeaseRemainingMs; got != 10 {
 		t.Errorf("%d ms are left, want 10", got)
 	}
-	wantEqual(t, "state after looking ahead", j.m.View(recordID("k")).State, StateLocked)
-	wantEqual(t, "clock after looking ahead", j.m.ClockMs(), noon2026)
+	assert.Equal(t, "state after looking ahead", j.m.View(recordID("k")).State, StateLocked)
+	assert.Equal(t, "clock after looking ahead", j.m.ClockMs(), noon2026)
 }
 
 func TestStartTermReachesEveryLiveLease(t *testing.T) {

@@ -3,6 +3,8 @@ package fsm
 import (
 	"fmt"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // expectReplay calls Replay for a claim, a release or a result that is about to be applied alone. The returned check compares the
@@ -100,13 +102,13 @@ func TestReplay(t *testing.T) {
 			j.apply(noon2026, cmd)
 		}
 		r, ok := j.m.Replay(tc.claim, tc.nowMs)
-		wantEqual(t, tc.name+": Replay answers", ok, tc.want != 0)
+		assert.Equal(t, tc.name+": Replay answers", ok, tc.want != 0)
 		if !ok {
 			continue
 		}
-		wantEqual(t, tc.name+": outcome", r.Outcome, tc.want)
+		assert.Equal(t, tc.name+": outcome", r.Outcome, tc.want)
 		if r.Outcome == InProgress {
-			wantEqual(t, tc.name+": LeaseRemainingMs", r.LeaseRemainingMs, end-max(tc.nowMs, noon2026))
+			assert.Equal(t, tc.name+": LeaseRemainingMs", r.LeaseRemainingMs, end-max(tc.nowMs, noon2026))
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -106,7 +107,7 @@ func TestFanOut(t *testing.T) {
 		cmd := typed("e", c.eventType, 1)
 		cmd.RawType, cmd.Synthetic = c.rawType, c.synthetic
 		first, retried := j.apply(0, cmd), j.apply(0, cmd)
-		wantEqual(t, fmt.Sprintf("%+v: outcome", c), first.Outcome, EventAccepted)
+		assert.Equal(t, fmt.Sprintf("%+v: outcome", c), first.Outcome, EventAccepted)
 		wantResult(t, fmt.Sprintf("%+v: the retried proposal", c), retried, first)
 		j.wantUsage(t, 1, 0, 0)
 		cmd.Nonce++
@@ -183,8 +184,8 @@ func TestUnmatchedEventReachesItsDestinationsOnce(t *testing.T) {
 		e := j.apply(0, typed("e", "other", 1)).Event
 		j.apply(0, typed("matched", "order.made", 1))
 		replay := ReplayEvents{Tenant: 1, Events: []EventID{e.ID}, Nonce: "rpl_1"}
-		mustEqual(t, "unmatched events", len(j.listed(EventQuery{Unmatched: true})), 1)
-		mustEqual(t, "replayed events while no destination matches", j.apply(0, replay).Count, 0)
+		assert.MustEqual(t, "unmatched events", len(j.listed(EventQuery{Unmatched: true})), 1)
+		assert.MustEqual(t, "replayed events while no destination matches", j.apply(0, replay).Count, 0)
 		for _, id := range []SourceID{2, 3} {
 			j.apply(0, j.edit(id, func(s *Source) { s.EventTypes = nil }))
 		}
@@ -282,9 +283,9 @@ func TestDestinationsAreRefused(t *testing.T) {
 			t.Errorf("source %d: %+v, want LimitReached exactly above %d", n, r, MaxSourcesPerTenant)
 		}
 	}
-	wantEqual(t, "level of a plain source", RequiredLevel(PutSource{Source: aSource()}), 1)
-	wantEqual(t, "level of a destination", RequiredLevel(aDestination("a")), Level5)
-	wantEqual(t, "level of a source with event types", RequiredLevel(j.edit(1, func(*Source) {})), Level5)
+	assert.Equal(t, "level of a plain source", RequiredLevel(PutSource{Source: aSource()}), 1)
+	assert.Equal(t, "level of a destination", RequiredLevel(aDestination("a")), Level5)
+	assert.Equal(t, "level of a source with event types", RequiredLevel(j.edit(1, func(*Source) {})), Level5)
 }
 
 // TestRandomDestinations: whatever happens to the patterns, no destination gets a webhook twice, each webhook counts once, and a

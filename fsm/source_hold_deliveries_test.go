@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestHeldDeliveries: while deliveries are held, no event is due, whatever commands change. A snapshot keeps the hold.
@@ -24,11 +26,11 @@ func TestHeldDeliveries(t *testing.T) {
 	if dueMs, ok := j.m.NextEventDueMs(); ok {
 		t.Errorf("the next event is due at %d while deliveries are held, want none", dueMs)
 	}
-	wantEqual(t, "status while deliveries are held", eventBySeq(j.m, 2).StatusIn(j.m.Directory()), EventHeld)
+	assert.Equal(t, "status while deliveries are held", eventBySeq(j.m, 2).StatusIn(j.m.Directory()), EventHeld)
 	version := j.m.EventVersion()
 	j.apply(noon2026, Audited{goldenBy, HoldDeliveries{}})
 	due := j.m.DueEvents(noon2026, all)
-	wantEqual(t, "due events after the release", len(due), j.m.Events(EventQueued))
+	assert.Equal(t, "due events after the release", len(due), j.m.Events(EventQueued))
 	if len(due) == 0 {
 		t.Error("no event is due after the release, want some")
 	}
@@ -37,7 +39,7 @@ func TestHeldDeliveries(t *testing.T) {
 	}
 	entries, _ := j.m.AuditLog(0, 1_000)
 	last := entries[len(entries)-1]
-	wantEqual(t, "actor of the last audit entry", last.By, goldenBy)
+	assert.Equal(t, "actor of the last audit entry", last.By, goldenBy)
 	if want := []AuditChange{{"deliveriesHeld", "true", "false"}}; !slices.Equal(last.Changes, want) {
 		t.Errorf("changes in the last audit entry = %+v, want %+v", last.Changes, want)
 	}

@@ -10,6 +10,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/syllecta/syllecta/fsm/internal/tree"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // rollingJournal has a source that signs with "k0", at noon2026.
@@ -64,8 +65,8 @@ func TestRollSigningSecret(t *testing.T) {
 				t.Errorf("%s, change %d: outcome %d, %q, want %d, %q", name, i, r.Outcome, got, c.outcome, c.want)
 			}
 			what := fmt.Sprintf("%s, change %d: ", name, i)
-			wantEqual(t, what+"source in the result", r.Source, j.m.Directory().Source(1, "src_1"))
-			wantEqual(t, what+"the source was replaced", r.Source != before, r.Outcome == OK)
+			assert.Equal(t, what+"source in the result", r.Source, j.m.Directory().Source(1, "src_1"))
+			assert.Equal(t, what+"the source was replaced", r.Source != before, r.Outcome == OK)
 		}
 	}
 }
@@ -79,12 +80,12 @@ func TestPreviousSecretIsNobodysToGive(t *testing.T) {
 	given.PublicID, given.Name, given.SigningSecret = "src_2", "other", []byte("k0")
 	given.Previous = PreviousSecret{[]byte("forged"), noon2026 + 1_000}
 	j.apply(noon2026, PutSource{Source: given, OverlapMs: 1_000})
-	wantEqual(t, "secrets of a new source", secretsOf(j.m, "src_2"), "k0")
+	assert.Equal(t, "secrets of a new source", secretsOf(j.m, "src_2"), "k0")
 	j.apply(noon2026, roll(j, "src_2", "k1", 500))
 	given = *j.m.Directory().Source(1, "src_2")
 	given.Previous, given.Raw = PreviousSecret{[]byte("forged"), noon2026 + 1_000}, true
 	j.apply(noon2026, PutSource{Source: given, IfRevision: given.Revision})
-	wantEqual(t, "secrets of a changed source", secretsOf(j.m, "src_2"), "k1, k0 until 500")
+	assert.Equal(t, "secrets of a changed source", secretsOf(j.m, "src_2"), "k1, k0 until 500")
 }
 
 // TestPreviousSecretsAreSwept: previous secrets end by the timestamps alone, and later snapshots contain no trace of
@@ -101,23 +102,23 @@ func TestPreviousSecretsAreSwept(t *testing.T) {
 	}
 	audits := len(entriesOf(j.m))
 	j.advance(noon2026 + 9_999)
-	wantEqual(t, "secrets just before the overlap ends", secretsOf(j.m, "src_1"), "new, canary until 10000")
+	assert.Equal(t, "secrets just before the overlap ends", secretsOf(j.m, "src_1"), "new, canary until 10000")
 	if !bytes.Contains(written(t, j.m.Snapshot()), []byte("canary")) {
 		t.Error("a snapshot during the overlap lacks the previous secret, want it there")
 	}
 	j.advance(noon2026 + 10_000)
 	swept := j.m.Directory().Source(1, "src_1")
-	wantEqual(t, "secrets when the overlap ends", secretsOf(j.m, "src_1"), "new")
-	wantEqual(t, "SourceByID after the sweep", j.m.Directory().SourceByID(s.ID), swept)
+	assert.Equal(t, "secrets when the overlap ends", secretsOf(j.m, "src_1"), "new")
+	assert.Equal(t, "SourceByID after the sweep", j.m.Directory().SourceByID(s.ID), swept)
 	if bytes.Contains(written(t, j.m.Snapshot()), []byte("canary")) {
 		t.Error("a snapshot after the overlap has the previous secret, want it gone")
 	}
 	// The end of an overlap does not count as a change of the source.
-	wantEqual(t, "Revision after the sweep", swept.Revision, s.Revision)
-	wantEqual(t, "UpdatedAtMs after the sweep", swept.UpdatedAtMs, s.UpdatedAtMs)
-	wantEqual(t, "audit entries after the sweep", len(entriesOf(j.m)), audits)
+	assert.Equal(t, "Revision after the sweep", swept.Revision, s.Revision)
+	assert.Equal(t, "UpdatedAtMs after the sweep", swept.UpdatedAtMs, s.UpdatedAtMs)
+	assert.Equal(t, "audit entries after the sweep", len(entriesOf(j.m)), audits)
 	// Somebody may still be reading the earlier directory.
-	wantEqual(t, "previous secret in the earlier directory", string(before.Source(1, "src_1").Previous.Sealed), "canary")
+	assert.Equal(t, "previous secret in the earlier directory", string(before.Source(1, "src_1").Previous.Sealed), "canary")
 	if due, ok := j.m.ReapDueMs(); ok {
 		t.Errorf("the sweep is due again at %d, want none", due)
 	}
@@ -125,8 +126,8 @@ func TestPreviousSecretsAreSwept(t *testing.T) {
 	stale := *s
 	stale.Raw = true
 	r := j.apply(0, PutSource{Source: stale, IfRevision: s.Revision})
-	wantEqual(t, "outcome of the stale change", r.Outcome, OK)
-	wantEqual(t, "secrets after the stale change", secretsOf(j.m, "src_1"), "new")
+	assert.Equal(t, "outcome of the stale change", r.Outcome, OK)
+	assert.Equal(t, "secrets after the stale change", secretsOf(j.m, "src_1"), "new")
 }
 
 func TestDeletedSourcesHaveNoOverlap(t *testing.T) {
@@ -194,14 +195,14 @@ func TestRollsInTheAuditLog(t *testing.T) {
 	ends := [2]string{"", "2026-11-23T12:00:10.000Z"}
 	for i, e := range []AuditEntry{rolled[len(rolled)-1], entries[len(entries)-1]} {
 		what := fmt.Sprintf("audit entry of roll %d: ", i)
-		wantEqual(t, what+"action", e.Action, "source.update")
-		wantEqual(t, what+"actor", e.By, ada)
+		assert.Equal(t, what+"action", e.Action, "source.update")
+		assert.Equal(t, what+"actor", e.By, ada)
 		if len(e.Changes) != 2 {
 			t.Errorf("%schanges = %+v, want two", what, e.Changes)
 			continue
 		}
-		wantEqual(t, what+"member of the first change", e.Changes[0].Member, "signingSecret")
-		wantEqual(t, what+"second change", e.Changes[1], AuditChange{"previousSigningSecretEndsAt", ends[i], ends[1-i]})
+		assert.Equal(t, what+"member of the first change", e.Changes[0].Member, "signingSecret")
+		assert.Equal(t, what+"second change", e.Changes[1], AuditChange{"previousSigningSecretEndsAt", ends[i], ends[1-i]})
 	}
 	if strings.Contains(fmt.Sprintf("%+v", entries), "canary") {
 		t.Errorf("the audit log is %+v, want it without a secret", entries)
@@ -211,7 +212,7 @@ func TestRollsInTheAuditLog(t *testing.T) {
 	}
 	before := len(entriesOf(j.m))
 	j.apply(noon2026+2, Audited{ada, roll(j, "src_1", "l", 10_000)})
-	wantEqual(t, "audit entries after a refused roll", len(entriesOf(j.m)), before)
+	assert.Equal(t, "audit entries after a refused roll", len(entriesOf(j.m)), before)
 }
 
 // modelSecrets says in other words what a source signs with.

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func aTemporary(name string, patterns ...string) PutSource {
@@ -122,19 +124,19 @@ func TestReplayToTemporaryDestination(t *testing.T) {
 	yesterday := j.apply(0, typed("e", "order.made", 1)).Event
 	j.must(aTemporary("a"))
 
-	wantEqual(t, "replayed", j.apply(0, replayToTemporary(j, yesterday, "first")).Count, 1)
+	assert.Equal(t, "replayed", j.apply(0, replayToTemporary(j, yesterday, "first")).Count, 1)
 	copied := j.eventsWhere(true)[0]
-	wantEqual(t, "the size of the copy's payload", copied.PayloadBytes(), yesterday.PayloadBytes())
+	assert.Equal(t, "the size of the copy's payload", copied.PayloadBytes(), yesterday.PayloadBytes())
 	delivered := reportOf(j, copied, DeliverySucceeded)
 	delivered.Attempt.Replay = copied.Replay
-	wantEqual(t, "the delivery", j.apply(0, delivered).Outcome, AttemptNoted)
-	wantEqual(t, "replayed by the same request", j.apply(0, replayToTemporary(j, yesterday, "first")).Count, 0)
-	wantEqual(t, "replayed by another request", j.apply(0, replayToTemporary(j, yesterday, "second")).Count, 1)
-	wantEqual(t, "copies", len(j.eventsWhere(true)), 1)
-	wantEqual(t, "the copy's status", j.eventsWhere(true)[0].Status, EventQueued)
+	assert.Equal(t, "the delivery", j.apply(0, delivered).Outcome, AttemptNoted)
+	assert.Equal(t, "replayed by the same request", j.apply(0, replayToTemporary(j, yesterday, "first")).Count, 0)
+	assert.Equal(t, "replayed by another request", j.apply(0, replayToTemporary(j, yesterday, "second")).Count, 1)
+	assert.Equal(t, "copies", len(j.eventsWhere(true)), 1)
+	assert.Equal(t, "the copy's status", j.eventsWhere(true)[0].Status, EventQueued)
 
 	j.erase(yesterday)
-	wantEqual(t, "the copy is erased", j.eventsWhere(true)[0].Erased(), true)
+	assert.Equal(t, "the copy is erased", j.eventsWhere(true)[0].Erased(), true)
 }
 
 func drawResult(rt *rapid.T) DeliveryResult {
@@ -203,11 +205,11 @@ func TestTemporaryDestinationDropsItsOldestEvents(t *testing.T) {
 	own.To, own.Payload = j.m.directory.lastSource, make([]byte, 1<<20)
 	for own.Nonce = 1; own.Nonce <= 40; own.Nonce++ {
 		own.ProviderID = fmt.Sprint(own.Nonce)
-		wantEqual(t, "outcome", j.apply(0, own).Outcome, EventAccepted)
+		assert.Equal(t, "outcome", j.apply(0, own).Outcome, EventAccepted)
 	}
 	kept := j.eventsWhere(true)
-	wantEqual(t, "events", len(kept), MaxTemporaryBytes>>20-1)
-	wantEqual(t, "the newest event", kept[len(kept)-1].ProviderID, "40")
+	assert.Equal(t, "events", len(kept), MaxTemporaryBytes>>20-1)
+	assert.Equal(t, "the newest event", kept[len(kept)-1].ProviderID, "40")
 }
 
 func TestTemporaryDestinationGoesWithItsEvents(t *testing.T) {
@@ -221,11 +223,11 @@ func TestTemporaryDestinationGoesWithItsEvents(t *testing.T) {
 	j.attempt(j.eventsWhere(true)[0], DeliverySucceeded)
 
 	remove := RemoveTemporary{Tenant: 1, PublicID: put.Source.PublicID}
-	wantEqual(t, "the first step", j.apply(0, remove).Outcome, EventsChanged)
-	wantEqual(t, "the second step", j.apply(0, remove).Outcome, OK)
-	wantEqual(t, "copies", len(j.eventsWhere(true)), 0)
-	wantEqual(t, "destinations", len(j.m.Directory().TemporaryDestinations(nil)), 0)
-	wantEqual(t, "the index of the last erasure", j.m.ErasedIndex(), 0)
+	assert.Equal(t, "the first step", j.apply(0, remove).Outcome, EventsChanged)
+	assert.Equal(t, "the second step", j.apply(0, remove).Outcome, OK)
+	assert.Equal(t, "copies", len(j.eventsWhere(true)), 0)
+	assert.Equal(t, "destinations", len(j.m.Directory().TemporaryDestinations(nil)), 0)
+	assert.Equal(t, "the index of the last erasure", j.m.ErasedIndex(), 0)
 }
 
 func TestTemporaryDestinationsHaveTheirOwnLimit(t *testing.T) {
@@ -234,7 +236,7 @@ func TestTemporaryDestinationsHaveTheirOwnLimit(t *testing.T) {
 	for i := range MaxTemporaryDestinations {
 		j.must(aTemporary(fmt.Sprint(i)))
 	}
-	wantEqual(t, "one more", j.apply(0, aTemporary("more")).Outcome, LimitReached)
+	assert.Equal(t, "one more", j.apply(0, aTemporary("more")).Outcome, LimitReached)
 	j.must(aDestination("lasting"))
 }
 
@@ -248,7 +250,7 @@ func TestEventForOneDestination(t *testing.T) {
 	j.wantCopies(t, "own", "billing:queued")
 
 	own.To = j.m.Directory().Source(1, "src_own").ID
-	wantEqual(t, "for another source", j.apply(0, own).Outcome, NotFound)
+	assert.Equal(t, "for another source", j.apply(0, own).Outcome, NotFound)
 }
 
 func TestErasureReachesTemporaryCopies(t *testing.T) {
@@ -256,7 +258,7 @@ func TestErasureReachesTemporaryCopies(t *testing.T) {
 	j := listeningJournal(t, Plan{})
 	j.must(aTemporary("a"))
 	j.erase(j.apply(0, typed("e", "order.made", 1)).Event)
-	wantEqual(t, "the copy is erased", j.eventsWhere(true)[0].Erased(), true)
+	assert.Equal(t, "the copy is erased", j.eventsWhere(true)[0].Erased(), true)
 }
 
 func TestCountsLeaveTemporaryEventsOut(t *testing.T) {
@@ -272,6 +274,6 @@ func TestCountsLeaveTemporaryEventsOut(t *testing.T) {
 			t.Errorf("the counts for the destination %q are %+v, want one event", destination, counts)
 		}
 	}
-	wantEqual(t, "listed events", len(j.listed(EventQuery{})), 2)
-	wantEqual(t, "listed events without copies", len(j.listed(EventQuery{OnlyLasting: true})), 1)
+	assert.Equal(t, "listed events", len(j.listed(EventQuery{})), 2)
+	assert.Equal(t, "listed events without copies", len(j.listed(EventQuery{OnlyLasting: true})), 1)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // fakeSession accepts the API key "key". It does all operations, but finds no leader for a batch that begins with the key "lost".
@@ -152,7 +153,7 @@ func TestRepliesDoNotWaitForTheNextCommand(t *testing.T) {
 	c.want("AUTH key", "OK")
 	for _, part := range []string{encode("DEL k") + "*2\r\n$3\r\nDE", "L\r\n$1\r\nk\r\n"} {
 		io.WriteString(c, part)
-		wantMatch(t, part, must(c.in.ReadString('\n')), string(one))
+		wantMatch(t, part, assert.MustGet(c.in.ReadString('\n')), string(one))
 	}
 }
 

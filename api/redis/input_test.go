@@ -8,6 +8,8 @@ import (
 	"testing/iotest"
 	"testing/synctest"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // largestCommand has as many bytes as a command that is served can have.
@@ -58,10 +60,10 @@ func TestEndlessPipelineHasNoDeadline(t *testing.T) {
 		for range 10 {
 			time.Sleep(29 * time.Second)
 			io.WriteString(c, ping[3:]+ping[:3])
-			wantMatch(t, "PING", must(c.in.ReadString('\n')), "+PONG\r\n")
+			wantMatch(t, "PING", assert.MustGet(c.in.ReadString('\n')), "+PONG\r\n")
 		}
 		io.WriteString(c, ping[3:])
-		must(c.in.ReadString('\n'))
+		assert.MustGet(c.in.ReadString('\n'))
 		time.Sleep(time.Hour)
 		c.want("PING", "PONG")
 	})
@@ -112,7 +114,7 @@ func TestLargeCommandsTakeTurns(t *testing.T) {
 			t.Error("a small command has waited")
 		}
 		io.WriteString(c, largestCommand)
-		must(c.in.Discard(len(bulk(info))))
+		assert.MustGet(c.in.Discard(len(bulk(info))))
 		if took := time.Since(began); took != finishTimeout {
 			t.Errorf("the second large command was served after %v, want %v", took, finishTimeout)
 		}

@@ -21,6 +21,7 @@ import (
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -29,17 +30,10 @@ const patience = time.Minute
 
 var discard = slog.New(slog.DiscardHandler)
 
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
-}
-
 // openNode returns a real node with a tenant, and an API key of it.
 func openNode(t *testing.T) (n *cluster.Node, apiKey string) {
 	addr := testcluster.FreeAddress(t)
-	n = must(cluster.Open(t.Context(), cluster.Config{
+	n = assert.MustGet(cluster.Open(t.Context(), cluster.Config{
 		NodeID: "n1", DataDir: t.TempDir(), RaftAddr: addr, HTTPURL: "http://" + addr, BootstrapExpect: 1, Logger: discard,
 	}))
 	t.Cleanup(func() { n.Shutdown(context.Background()) })
@@ -62,9 +56,9 @@ var waitFor = testcluster.Eventually
 // listen starts a listener. stop waits until it has ended.
 func listen(t *testing.T, n *cluster.Node, cfg api.Config) (server *api.Server, addr string, stop func()) {
 	cfg.Logger = discard
-	server = must(api.New(cfg))
+	server = assert.MustGet(api.New(cfg))
 	server.Attach(n)
-	l := must(net.Listen("tcp", "127.0.0.1:0"))
+	l := assert.MustGet(net.Listen("tcp", "127.0.0.1:0"))
 	ctx, cancel := context.WithCancel(context.Background())
 	var serving sync.WaitGroup
 	serving.Go(func() { Serve(ctx, l, server, discard) })
@@ -85,7 +79,9 @@ func newClient(t *testing.T, wire net.Conn) *client {
 	return &client{wire, t, bufio.NewReader(wire)}
 }
 
-func dial(t *testing.T, addr string) *client { return newClient(t, must(net.Dial("tcp", addr))) }
+func dial(t *testing.T, addr string) *client {
+	return newClient(t, assert.MustGet(net.Dial("tcp", addr)))
+}
 
 // encode writes commands that are separated by "; ", and whose arguments by spaces.
 func encode(commands string) string {
@@ -217,7 +213,7 @@ func TestConditionalExtensions(t *testing.T) {
 		c.want("SET k "+set, "-ERR this server serves locks…")
 	}
 	io.WriteString(c, encode("EVAL holder 1 k; HELLO 3; EVAL holder 1 free; QUIT"))
-	wantMatch(t, "holder", string(must(io.ReadAll(c.in))), "*2\r\n$1\r\na\r\n:4…*2\r\n_\r\n:-2\r\n+OK\r\n")
+	wantMatch(t, "holder", string(assert.MustGet(io.ReadAll(c.in))), "*2\r\n$1\r\na\r\n:4…*2\r\n_\r\n:-2\r\n+OK\r\n")
 }
 
 func TestServe(t *testing.T) {
@@ -229,7 +225,7 @@ func TestServe(t *testing.T) {
 		web := httptest.NewTLSServer(nil) // for its certificate
 		defer web.Close()
 		_, addr, _ := listen(t, n, api.Config{TLS: web.TLS})
-		newClient(t, must(tls.Dial("tcp", addr, web.Client().Transport.(*http.Transport).TLSClientConfig))).want(auth+"; SETNX tls v", "OK; :1")
+		newClient(t, assert.MustGet(tls.Dial("tcp", addr, web.Client().Transport.(*http.Transport).TLSClientConfig))).want(auth+"; SETNX tls v", "OK; :1")
 		dial(t, addr).want(auth, "")
 	})
 	t.Run("too many connections", func(t *testing.T) {

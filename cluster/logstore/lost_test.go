@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // guardedLog is an open store whose guard checks its files.
@@ -67,18 +69,12 @@ func TestLostFileEndsWritesAndVotes(t *testing.T) {
 			t.Run(file.name+" "+name, func(t *testing.T) {
 				dir := t.TempDir()
 				g := openGuarded(t, dir, file.kind, time.Hour, 8<<10)
-				must := func(err error) {
-					t.Helper()
-					if err != nil {
-						t.Fatal(err)
-					}
-				}
-				must(g.append(1 + 9*file.at))
+				assert.Must(t, g.append(1+9*file.at))
 				all, _ := filepath.Glob(filepath.Join(dir, file.pattern))
 				path := all[file.at]
 				older, err := os.ReadFile(path)
-				must(errors.Join(err, g.append(10-9*file.at), g.stable.SetUint64([]byte("CurrentTerm"), 1), g.CheckFiles(true)))
-				must(lose(path, older))
+				assert.Must(t, errors.Join(err, g.append(10-9*file.at), g.stable.SetUint64([]byte("CurrentTerm"), 1), g.CheckFiles(true)))
+				assert.Must(t, lose(path, older))
 				if file.inUse {
 					if err := g.append(1); !errors.Is(err, ErrLost) {
 						t.Errorf("an entry: %v", err)

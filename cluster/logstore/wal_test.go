@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -159,27 +160,21 @@ func TestOverruledSegmentOpens(t *testing.T) {
 	t.Parallel()
 	for name, last := range map[string]uint64{"no index": 3, "only the index": 5} {
 		t.Run(name, func(t *testing.T) {
-			must := func(err error) {
-				t.Helper()
-				if err != nil {
-					t.Fatal(err)
-				}
-			}
 			dir := t.TempDir()
 			store, err := openStore(dir, WAL)
-			must(err)
+			assert.Must(t, err)
 			defer store.Close()
-			must(guardedBy(t, store).StoreLogs([]*raft.Log{walEntry(1), walEntry(2), walEntry(3), walEntry(4), walEntry(5)}))
+			assert.Must(t, guardedBy(t, store).StoreLogs([]*raft.Log{walEntry(1), walEntry(2), walEntry(3), walEntry(4), walEntry(5)}))
 			meta := store.(*walStore).meta
 			if before := meta.record; name == "no index" {
-				must((&walCheck{meta: meta}).seal(*meta.tail(), last, 0))
+				assert.Must(t, (&walCheck{meta: meta}).seal(*meta.tail(), last, 0))
 			} else {
-				must(errors.Join(store.DeleteRange(4, 5), meta.commit(before)))
+				assert.Must(t, errors.Join(store.DeleteRange(4, 5), meta.commit(before)))
 			}
 			killed := copyDir(t, dir)
 			back, err := openStore(killed, WAL)
-			must(err)
-			must(errors.Join(guardedBy(t, back).StoreLog(walEntry(last+1)), back.Close()))
+			assert.Must(t, err)
+			assert.Must(t, errors.Join(guardedBy(t, back).StoreLog(walEntry(last+1)), back.Close()))
 			if refused, got := walVerdictOf(t, killed); refused != "" || got != last+1 {
 				t.Errorf("the log ends with %d, want %d: %s", got, last+1, refused)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // destinationSetting is a value of a setting other than the default, as users give and see it in each part of the product.
@@ -176,13 +177,6 @@ type settingCheck struct {
 	name string
 }
 
-func (c *settingCheck) must(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-}
-
 // newSource creates a source with the further destination crm. Both destinations have the default settings.
 func (c *settingCheck) newSource() *types.Source {
 	c.sources++
@@ -191,18 +185,18 @@ func (c *settingCheck) newSource() *types.Source {
 		Name:           fmt.Sprint("s", c.sources),
 		SourceSettings: types.SourceSettings{CallbackURL: new(firstCallback), Raw: new(true)},
 	})
-	c.must(err)
+	assert.Must(c.t, err)
 	_, err = c.api.CreateDestination(c.t.Context(), source.ID, types.NewDestination{
 		Name:                "crm",
 		DestinationSettings: types.DestinationSettings{CallbackURL: new(firstCallback)},
 	})
-	c.must(err)
+	assert.Must(c.t, err)
 	return source
 }
 
 // setIn sets the setting in the struct of a request.
 func (c *settingCheck) setIn(request any) {
-	c.must(json.Unmarshal(fmt.Appendf(nil, "{%q:%s}", c.name, c.value), request))
+	assert.Must(c.t, json.Unmarshal(fmt.Appendf(nil, "{%q:%s}", c.name, c.value), request))
 }
 
 // shownAs returns the field of a response that shows the setting, and the JSON that the field must have.
@@ -217,9 +211,9 @@ func (c *settingCheck) shownAs() (field, want string) {
 func (c *settingCheck) wantShown(response any, code string) bool {
 	c.t.Helper()
 	text, err := json.Marshal(response)
-	c.must(err)
+	assert.Must(c.t, err)
 	var fields map[string]json.RawMessage
-	c.must(json.Unmarshal(text, &fields))
+	assert.Must(c.t, json.Unmarshal(text, &fields))
 
 	field, want := c.shownAs()
 	got := string(fields[field])
@@ -233,7 +227,7 @@ func (c *settingCheck) wantShown(response any, code string) bool {
 func (c *settingCheck) wantStored(source *types.Source, code string) bool {
 	c.t.Helper()
 	destination, err := c.api.Destination(c.t.Context(), source.ID, "crm")
-	c.must(err)
+	assert.Must(c.t, err)
 	return c.wantShown(destination, code)
 }
 
@@ -263,7 +257,7 @@ func hasJSONField(object reflect.Type, want string) bool {
 
 func (c *settingCheck) checkManual() {
 	page, err := os.ReadFile("../../docs/SETUP.md")
-	c.must(err)
+	assert.Must(c.t, err)
 	_, row, _ := strings.Cut(string(page), "| `[[tenants.sources.destinations]]`")
 	row, _, _ = strings.Cut(row, "\n")
 	if !strings.Contains(row, "`"+c.name+"`") {
@@ -279,14 +273,14 @@ func (c *settingCheck) checkAPI() bool {
 	var ofDestination types.DestinationChange
 	c.setIn(&ofDestination)
 	_, err := c.api.UpdateDestination(ctx, source.ID, "crm", ofDestination)
-	c.must(err)
+	assert.Must(c.t, err)
 	if !c.wantStored(source, code) {
 		return false
 	}
 
 	// A new node records its own membership in the background, so the newest entry of the whole log may be that one.
 	audit, err := c.api.AuditLog(ctx, types.AuditQuery{Tenant: "default", Order: "desc", Limit: 1})
-	c.must(err)
+	assert.Must(c.t, err)
 	if entry := audit.Entries[0]; len(entry.Changes) == 0 || !strings.HasSuffix(entry.Action, ".update") {
 		c.t.Errorf("the newest audit entry is %+v, want an update with a change: see sourceFields in fsm/source.go", entry)
 	}
@@ -294,7 +288,7 @@ func (c *settingCheck) checkAPI() bool {
 	var ofSource types.SourceChange
 	c.setIn(&ofSource)
 	changed, err := c.api.UpdateSource(ctx, source.ID, ofSource)
-	c.must(err)
+	assert.Must(c.t, err)
 	return c.wantShown(changed, code)
 }
 
@@ -303,7 +297,7 @@ func (c *settingCheck) checkApply() {
 	setup := &types.DestinationSetup{Provider: source.Provider, Source: source.Name, Name: "crm"}
 	c.setIn(setup)
 	_, err := c.api.SetUp(c.t.Context(), types.Setup{Tenant: "default", Destination: setup})
-	c.must(err)
+	assert.Must(c.t, err)
 	c.wantStored(source, "settingsOf in "+settingsFile)
 }
 
@@ -319,7 +313,7 @@ func (c *settingCheck) checkCommandLine() {
 	}
 
 	secretFile := filepath.Join(c.t.TempDir(), "secret")
-	c.must(os.WriteFile(secretFile, []byte("whsec_ofTheApplication\n"), 0o600))
+	assert.Must(c.t, os.WriteFile(secretFile, []byte("whsec_ofTheApplication\n"), 0o600))
 	run(strings.ReplaceAll(c.command, "{secret}", secretFile))
 	if !c.wantStored(source, "the flags in "+folder+"source.go") {
 		return
@@ -334,7 +328,7 @@ func (c *settingCheck) checkBackoffice() {
 	source := c.newSource()
 	page := c.pages + source.ID + "/destinations/crm"
 	inputs, err := url.ParseQuery(c.inputs)
-	c.must(err)
+	assert.Must(c.t, err)
 
 	resp, err := c.browser.Get(page + "/" + c.form)
 	form := pageOf(c.t, resp, err)

@@ -3,6 +3,8 @@ package store
 import (
 	"math/rand/v2"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestBucketEnd(t *testing.T) {
@@ -59,8 +61,8 @@ func TestBucketsComeInOrder(t *testing.T) {
 	for end, b := range x.all {
 		if previous == -1 {
 			firstEnd, firstBucket, _ := x.first()
-			check(t, "end of the first bucket", firstEnd, end)
-			check(t, "first bucket", firstBucket, b)
+			assert.Equal(t, "end of the first bucket", firstEnd, end)
+			assert.Equal(t, "first bucket", firstBucket, b)
 		}
 		if end <= previous || x.at(end, nil) != b {
 			t.Fatalf("bucket %d after %d", end, previous)

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"math"
-	"testing"
 	"time"
 )
 
@@ -44,12 +43,4 @@ func (t *Locks) pageCount() int { return max(0, len(t.pages.pages)-1) - len(t.pa
 func (t *Locks) drop(key Key) {
 	l, _ := t.Get(key)
 	t.Remove(&l)
-}
-
-// check reports an error unless got equals want.
-func check[T comparable](t testing.TB, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s = %+v, want %+v", what, got, want)
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -301,9 +302,9 @@ func TestExtendAndReap(t *testing.T) {
 	}
 	table.drop(endless)
 	_, due := table.ReapDueMs()
-	check(t, "a reap is due in the empty table", due, false)
-	check(t, "locks left", table.Len(), 0)
-	check(t, "pages left", table.pageCount(), 0)
+	assert.Equal(t, "a reap is due in the empty table", due, false)
+	assert.Equal(t, "locks left", table.Len(), 0)
+	assert.Equal(t, "pages left", table.pageCount(), 0)
 }
 
 func TestLockSlotRoundTrip(t *testing.T) {
@@ -326,9 +327,9 @@ func TestLockSlotRoundTrip(t *testing.T) {
 			t.Errorf("%s: %+v, want %+v", name, got, l)
 		}
 		prev, next, end := slot.links()
-		check(t, name+": previous lock", prev, 1<<32-1)
-		check(t, name+": next lock", next, 1<<31)
-		check(t, name+": bucket end", end, 1<<62)
+		assert.Equal(t, name+": previous lock", prev, 1<<32-1)
+		assert.Equal(t, name+": next lock", next, 1<<31)
+		assert.Equal(t, name+": bucket end", end, 1<<62)
 		if size > maxLockSlotBytes {
 			t.Errorf("%s: a slot of %d bytes", name, size)
 		}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm/internal/tree"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -75,9 +76,9 @@ func (h *shelf) check(keys ...string) {
 func (h *shelf) wantEmpty() {
 	h.t.Helper()
 	_, due := h.s.ReapDueMs()
-	check(h.t, "a reap is due", due, false)
-	check(h.t, "totals", h.s.total, recordTotals{})
-	check(h.t, "rows left", tree.Of(h.s.rows.pending).Len(), 0)
+	assert.Equal(h.t, "a reap is due", due, false)
+	assert.Equal(h.t, "totals", h.s.total, recordTotals{})
+	assert.Equal(h.t, "rows left", tree.Of(h.s.rows.pending).Len(), 0)
 }
 
 func eachMask(t *testing.T, f func(t *testing.T, h *shelf)) {
@@ -177,8 +178,8 @@ func TestFilterFollowsTheStore(t *testing.T) {
 		t.Errorf("%d expired keys pass", old)
 	}
 	h.restart()
-	check(t, "records after Load", h.s.Len(), n)
-	check(t, "saved keys that pass the filter after Load", passing("new"), n)
+	assert.Equal(t, "records after Load", h.s.Len(), n)
+	assert.Equal(t, "saved keys that pass the filter after Load", passing("new"), n)
 	for _, prefix := range []string{"old", "unknown"} {
 		if got := passing(prefix); got > n/50 {
 			t.Errorf("%s keys that pass the filter after Load = %d, want at most %d", prefix, got, n/50)
@@ -243,7 +244,7 @@ func TestFormOfAHashRow(t *testing.T) {
 	h.s.Put(h.s.hasher.of(RecordID{1, "s", "k"}), &Record{Status: 200, ExpiresAtMs: 1_000}, 0)
 	h.s.Save()
 	got, _ := h.s.rows.Get([]byte("k\x00\x00\x00\x00\x00\x00\x00\x00\x03\xe8\x00\x00\x00\x00\x00\x00\x00\x01"))
-	check(t, "value of the hash row", fmt.Sprintf("%x", got), "ba42170d928a002c")
+	assert.Equal(t, "value of the hash row", fmt.Sprintf("%x", got), "ba42170d928a002c")
 }
 
 func TestMissingRecordRowIsAFailure(t *testing.T) {
@@ -286,9 +287,9 @@ func TestBrowse(t *testing.T) {
 			var got []string
 			Keys(h.s.rows, 2, scope, c.prefix, c.after, noon2026, func(key string, rec *Record) bool {
 				what := fmt.Sprintf("key %q of scope %q", key, scope)
-				check(t, what+" has expired", rec == nil, key == keys[0])
+				assert.Equal(t, what+" has expired", rec == nil, key == keys[0])
 				if rec != nil {
-					check(t, "body of "+what, string(rec.Body), scope+key)
+					assert.Equal(t, "body of "+what, string(rec.Body), scope+key)
 				}
 				got = append(got, key)
 				return true
@@ -333,10 +334,10 @@ func TestRecordRoundTrip(t *testing.T) {
 			if !sameRecord(&got, &tt.rec) {
 				t.Errorf("decoded record = %.200s, want %.200s", fmt.Sprintf("%+v", got), fmt.Sprintf("%+v", tt.rec))
 			}
-			check(t, "Earlier", got.Earlier, tt.rec.Earlier)
-			check(t, "DuringDeletion", got.DuringDeletion, tt.rec.DuringDeletion)
-			check(t, "ValidRecord with locks", ValidRecord(r, true), true)
-			check(t, "ValidRecord without locks", ValidRecord(r, false), tt.rec.Fence == 0)
+			assert.Equal(t, "Earlier", got.Earlier, tt.rec.Earlier)
+			assert.Equal(t, "DuringDeletion", got.DuringDeletion, tt.rec.DuringDeletion)
+			assert.Equal(t, "ValidRecord with locks", ValidRecord(r, true), true)
+			assert.Equal(t, "ValidRecord without locks", ValidRecord(r, false), tt.rec.Fence == 0)
 			if storeKey := r.appendStoreKey(nil); !bytes.Equal(storeKey, key) {
 				t.Errorf("store key = %q, want %q", storeKey, key)
 			}

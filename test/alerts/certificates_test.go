@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -63,14 +64,14 @@ func expireAt(p *prometheus, c *harness.Cluster, dir string, end time.Time) {
 	t := p.t
 	t.Helper()
 	ca, err := tls.LoadX509KeyPair(filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.key"))
-	must(t, err)
+	assert.Must(t, err)
 	for _, n := range c.Nodes {
 		for _, name := range []string{"node", "http"} {
 			pair, err := tls.LoadX509KeyPair(n.SecretPath(name+".pem"), n.SecretPath(name+".key"))
-			must(t, err)
+			assert.Must(t, err)
 			pair.Leaf.NotAfter = end
 			der, err := x509.CreateCertificate(rand.Reader, pair.Leaf, ca.Leaf, pair.Leaf.PublicKey, ca.PrivateKey)
-			must(t, err)
+			assert.Must(t, err)
 			n.ReplaceSecret(t, name+".pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}))
 		}
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/faults"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -72,7 +73,7 @@ func sendEvents(t *testing.T, c *harness.Cluster, count int) {
 	sender := &harness.WebhookSender{Cluster: c}
 	for i := range count {
 		_, err := sender.Deliver(i)
-		must(t, err)
+		assert.Must(t, err)
 	}
 }
 
@@ -96,7 +97,7 @@ func TestDestinationReturns404(t *testing.T) {
 	wantDoctor(t, next, "source_failing", "status 404")
 
 	_, metrics, err := next.Page("/metrics")
-	must(t, err)
+	assert.Must(t, err)
 	if strings.Contains(metrics, "acme") {
 		t.Error("/metrics names the tenant")
 	}
@@ -162,7 +163,7 @@ func TestBackupDirectoryIsUnwritable(t *testing.T) {
 	begin(t)
 	// A file in place of the directory's parent stops root too, which permissions would not.
 	parent := filepath.Join(t.TempDir(), "mount")
-	must(t, os.WriteFile(parent, nil, 0o600))
+	assert.Must(t, os.WriteFile(parent, nil, 0o600))
 	c := harness.PlanCluster(t, 3, calm)
 	broken := c.Nodes[2]
 	broken.Args = slices.Concat(broken.Args, []string{"--backup-dir=" + filepath.Join(parent, "backups")})
@@ -175,8 +176,8 @@ func TestBackupDirectoryIsUnwritable(t *testing.T) {
 		t.Errorf("the gauge for older rule files is %v, want 1", got)
 	}
 
-	must(t, os.Remove(parent))
-	must(t, os.MkdirAll(filepath.Join(parent, "backups"), 0o700))
+	assert.Must(t, os.Remove(parent))
+	assert.Must(t, os.MkdirAll(filepath.Join(parent, "backups"), 0o700))
 	p.awaitQuiet()
 }
 
@@ -194,14 +195,14 @@ func TestTakeoverIsNoBlockedKey(t *testing.T) {
 		testcluster.Eventually(t, "the lock lapses", func() bool { return plain.Get("orders", order).State == "lapsed" })
 	}
 	shop, err := client.New(client.WithServers(n.URL()), client.WithAPIKey(key))
-	must(t, err)
+	assert.Must(t, err)
 	pay := func(context.Context, *client.Lock) (string, error) { return "paid", nil }
 	notPaid := func(context.Context, *client.Lock) (string, bool, error) { return "", false, nil }
 
 	leaveLapsedLock("1")
 	_, err = client.Once(t.Context(), shop, "orders", "1", pay,
 		client.Fingerprint("amex"), client.Reconcile(notPaid), client.ReconcileOthers())
-	must(t, err)
+	assert.Must(t, err)
 	p.await("syllecta_blocked_claims_total > 0 and on (instance) syllecta_warning_rounds_total")
 	p.awaitRounds(3)
 	p.wantFired()
@@ -223,7 +224,7 @@ func TestFirewallClosesLeadersPort(t *testing.T) {
 	network := faults.NewNetwork(t)
 	c := harness.NewClusterOn(t, network, 3, calm)
 	host, err := network.NewHost()
-	must(t, err)
+	assert.Must(t, err)
 	p := (&prometheus{host: host}).watch(t, targetsOf(c))
 
 	leader := c.Leader()
@@ -231,7 +232,7 @@ func TestFirewallClosesLeadersPort(t *testing.T) {
 		cmd := exec.Command("nft", "-f", "-")
 		cmd.Stdin = strings.NewReader(script)
 		cmd.Stderr = t.Output()
-		must(t, leader.Host.Do(cmd.Run)) // in the node's own network namespace
+		assert.Must(t, leader.Host.Do(cmd.Run)) // in the node's own network namespace
 	}
 	nft("table ip firewall { chain input { type filter hook input priority 0; tcp dport 4000 drop; }; }\n")
 	p.awaitFiring("SyllectaLeaderUnreachable")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/internal/faults"
 	"github.com/syllecta/syllecta/test/internal/harness"
@@ -28,7 +29,7 @@ func startNodeExporter(t *testing.T, host *faults.Host, dir string) string {
 	cmd := exec.Command("prometheus-node-exporter", "--web.listen-address="+address,
 		"--collector.disable-defaults", "--collector.textfile", "--collector.textfile.directory="+dir)
 	process, err := testcluster.StartProcess(cmd, "", host.Do)
-	must(t, err)
+	assert.Must(t, err)
 	t.Cleanup(process.Kill)
 	return address
 }
@@ -61,12 +62,12 @@ func TestProbeOfTheGuide(t *testing.T) {
 	var key struct{ ID, Secret string }
 	c.Admin(http.MethodPost, "/v1/admin/tenants/acme/keys", map[string]any{"name": "shop"}, &key)
 	dir := t.TempDir()
-	must(t, os.WriteFile(dir+"/key", []byte(key.Secret+"\n"), 0o600))
+	assert.Must(t, os.WriteFile(dir+"/key", []byte(key.Secret+"\n"), 0o600))
 
 	service, err := network.NewHost()
-	must(t, err)
+	assert.Must(t, err)
 	monitor, err := network.NewHost()
-	must(t, err)
+	assert.Must(t, err)
 	p := &prometheus{host: monitor, caFile: caFile, extraRules: probeBlock(t, "yaml"), exporter: startNodeExporter(t, service, dir)}
 	p.watch(t, targetsOf(c))
 	leader := c.Leader()
@@ -79,7 +80,7 @@ func TestProbeOfTheGuide(t *testing.T) {
 		cmd := exec.Command("sh", "-c", script)
 		cmd.Env = []string{"PATH=" + os.Getenv("PATH")} // as under cron
 		cmd.Stderr = t.Output()
-		must(t, service.Do(cmd.Run))
+		assert.Must(t, service.Do(cmd.Run))
 	}
 	const alert = "SyllectaProbeFailing"
 
@@ -101,7 +102,7 @@ func TestProbeOfTheGuide(t *testing.T) {
 	network.Heal(t)
 
 	t.Log("the probe has stopped running")
-	must(t, os.Chtimes(dir+"/syllecta.prom", time.Time{}, time.Now().Add(-4*time.Minute)))
+	assert.Must(t, os.Chtimes(dir+"/syllecta.prom", time.Time{}, time.Now().Add(-4*time.Minute)))
 	p.awaitFiring(alert)
 	probe()
 	p.awaitQuiet()

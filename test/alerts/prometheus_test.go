@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/faults"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -32,16 +33,9 @@ func shortened(t *testing.T, rules string) string {
 	return regexp.MustCompile(`(?m)^ +for: \w+$`).ReplaceAllStringFunc(rules, func(line string) string {
 		key, value, _ := strings.Cut(line, ": ")
 		wait, err := time.ParseDuration(value)
-		must(t, err)
+		assert.Must(t, err)
 		return fmt.Sprintf("%s: %.0fs", key, max(wait/10, 20*time.Second).Seconds())
 	})
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // begin starts a parallel test, or skips it on a machine without Prometheus.
@@ -93,7 +87,7 @@ func (p *prometheus) watch(t *testing.T, targets []string) *prometheus {
 }
 
 func (p *prometheus) write(name, content string) {
-	must(p.t, os.WriteFile(filepath.Join(p.dir, name), []byte(content), 0o600))
+	assert.Must(p.t, os.WriteFile(filepath.Join(p.dir, name), []byte(content), 0o600))
 }
 
 func (p *prometheus) configure(scrapeTimeout string) {
@@ -130,7 +124,7 @@ func (p *prometheus) start() {
 	}
 	var err error
 	p.process, err = testcluster.StartProcess(cmd, "", within)
-	must(p.t, err)
+	assert.Must(p.t, err)
 }
 
 // get decodes the field "data" of a response of Prometheus's API. It waits while Prometheus starts.
@@ -146,7 +140,7 @@ func (p *prometheus) get(path string, data any) {
 	if a.Status != http.StatusOK {
 		p.t.Fatalf("%s: %v", path, a)
 	}
-	must(p.t, json.Unmarshal(a.Body, &struct{ Data any }{data}))
+	assert.Must(p.t, json.Unmarshal(a.Body, &struct{ Data any }{data}))
 }
 
 // query returns the labels of each series in the result.

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/faults"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -87,7 +88,7 @@ func TestFirewallBetweenTheNodes(t *testing.T) {
 	c.NewTenant("acme", 0)
 	addSource(t, c, harness.WebhookSecret)
 	host, err := network.NewHost()
-	must(t, err)
+	assert.Must(t, err)
 	p := (&prometheus{host: host}).watch(t, targetsOf(c))
 
 	leader := c.Leader()
@@ -96,7 +97,7 @@ func TestFirewallBetweenTheNodes(t *testing.T) {
 	cmd.Stdin = strings.NewReader(fmt.Sprintf(
 		"table ip firewall { chain input { type filter hook input priority 0; ip saddr %s tcp dport 4000 drop; }; }\n", follower.Host.IP))
 	cmd.Stderr = t.Output()
-	must(t, leader.Host.Do(cmd.Run)) // in the node's own network namespace
+	assert.Must(t, leader.Host.Do(cmd.Run)) // in the node's own network namespace
 
 	// As behind a load balancer, the leader gets webhooks too. So the source is not refusing.
 	repeat(t, func(round int) { postWebhook(leader, harness.WebhookSecret, round) })
@@ -118,7 +119,7 @@ func TestWarningEndsAfterAnOutage(t *testing.T) {
 	c := harness.NewClusterOn(t, network, 3, calm)
 	key := c.NewTenant("acme", 0).Key
 	host, err := network.NewHost()
-	must(t, err)
+	assert.Must(t, err)
 	p := (&prometheus{host: host}).watch(t, targetsOf(c))
 
 	for i, n := range c.Nodes {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/faults"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -41,7 +42,7 @@ func sendWebhooks(t *testing.T, c *harness.Client) {
 
 func runJobs(t *testing.T, c *harness.Client) {
 	library, err := client.New(client.WithServers(c.Base), client.WithAPIKey(c.Key), client.WithTimeout(callerTimeout))
-	must(t, err)
+	assert.Must(t, err)
 	repeat(t, func(int) {
 		ctx, cancel := context.WithTimeout(t.Context(), callerTimeout)
 		defer cancel()

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -30,27 +31,27 @@ func upgradeQuietly(t *testing.T, from testcluster.Release) {
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		testcluster.Missing(t, "%v", err)
 	}
-	must(t, err)
+	assert.Must(t, err)
 	oldRules, err := exec.Command(old, "generate", "prometheus-rules").Output()
-	must(t, err)
+	assert.Must(t, err)
 
 	var c testcluster.Cluster
 	dir := t.TempDir()
 	t.Cleanup(c.Stop)
-	must(t, c.Start(old, dir, nil))
+	assert.Must(t, c.Start(old, dir, nil))
 	targets := strings.Split(strings.ReplaceAll(c.Servers, "http://", ""), ",")
 	p := (&prometheus{extraRules: string(oldRules)}).watch(t, targets)
 	_, _, key, err := c.NewTenant(t.Context(), types.NewTenant{})
-	must(t, err)
+	assert.Must(t, err)
 	for _, target := range targets {
 		keepClaiming(t, harness.NewClient("http://"+target, key).Following())
 	}
 
 	for i := range targets {
-		must(t, c.StopNode(i))
+		assert.Must(t, c.StopNode(i))
 		p.await(fmt.Sprintf("up{instance=%q} == 0", targets[i]))
-		must(t, c.StartNode(i, harness.Binary()))
-		must(t, c.WaitReady())
+		assert.Must(t, c.StartNode(i, harness.Binary()))
+		assert.Must(t, c.WaitReady())
 		p.await(fmt.Sprintf(`syllecta_warnings{code="requests_failing", instance=%q}`, targets[i]))
 		p.await(fmt.Sprintf("syllecta_warning_rounds_total{instance=%q} > 1", targets[i]))
 		// Any alert that a mix of versions causes would fire during this wait. SyllectaWarningsMissing is rightly pending.

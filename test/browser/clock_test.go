@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // shiftedNowSource is added to package cluster. Time.Add also shifts the monotonic reading, which drives the cluster clock.
@@ -61,10 +63,10 @@ func (c *pastClock) set(behind time.Duration) {
 
 // buildWithShiftedNow returns the path of a binary whose cluster clock and date come from shiftedNowSource.
 func buildWithShiftedNow(t *testing.T, dir string) string {
-	root := must(filepath.Abs("../.."))
+	root := assert.MustGet(filepath.Abs("../.."))
 	sources := map[string]string{"shifted_now.go": shiftedNowSource}
 	for name, reading := range map[string]string{"clock.go": "time.Now()", "open.go": "wall: time.Now"} {
-		source := string(must(os.ReadFile(filepath.Join(root, "cluster", name))))
+		source := string(assert.MustGet(os.ReadFile(filepath.Join(root, "cluster", name))))
 		if !strings.Contains(source, reading) {
 			t.Fatalf("cluster/%s no longer reads the clock with %q", name, reading)
 		}
@@ -76,7 +78,7 @@ func buildWithShiftedNow(t *testing.T, dir string) string {
 	for name, source := range sources {
 		replacements[filepath.Join(root, "cluster", name)] = writeFile(t, filepath.Join(dir, name), source)
 	}
-	overlay := writeFile(t, filepath.Join(dir, "overlay.json"), string(must(json.Marshal(map[string]any{"Replace": replacements}))))
+	overlay := writeFile(t, filepath.Join(dir, "overlay.json"), string(assert.MustGet(json.Marshal(map[string]any{"Replace": replacements}))))
 	program := filepath.Join(dir, "syllecta")
 	build := exec.Command("go", "build", "-C", root, "-overlay="+overlay, "-ldflags=-w", "-o", program, "./cmd/syllecta")
 	if out, err := build.CombinedOutput(); err != nil {

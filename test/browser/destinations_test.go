@@ -6,13 +6,14 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // addDestinations returns a source with room for one more destination. They have long values; one fails, one is off, and one
 // event matches none.
 func addDestinations(t *testing.T, d *dev, destination string) string {
 	ctx, admin := t.Context(), d.admin.ForTenant("demo")
-	source := must(admin.CreateSource(ctx, types.NewSource{
+	source := assert.MustGet(admin.CreateSource(ctx, types.NewSource{
 		Provider: "stripe", Name: "several", Secrets: []string{"whsec_0123456789abcdefghijklmn"},
 		SourceSettings: types.SourceSettings{CallbackURL: &destination, EventTypes: []string{"chargeback.opened"}},
 	}))
@@ -24,8 +25,8 @@ func addDestinations(t *testing.T, d *dev, destination string) string {
 		if i == 0 {
 			to.CallbackURL = new(destination + "/broken")
 		}
-		must(admin.CreateDestination(ctx, source.ID, types.NewDestination{Name: fmt.Sprint(long, i), DestinationSettings: to}))
+		assert.MustGet(admin.CreateDestination(ctx, source.ID, types.NewDestination{Name: fmt.Sprint(long, i), DestinationSettings: to}))
 	}
-	must(admin.SimulateChargeback(ctx, types.Simulation{Provider: "stripe", Source: "several", Amount: 990, Currency: "eur"}))
+	assert.MustGet(admin.SimulateChargeback(ctx, types.Simulation{Provider: "stripe", Source: "several", Amount: 990, Currency: "eur"}))
 	return source.ID
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -22,17 +23,10 @@ const patience = testcluster.Patience
 var binary func() string
 
 func TestMain(m *testing.M) {
-	dir := must(os.MkdirTemp("", "syllecta-browser-"))
+	dir := assert.MustGet(os.MkdirTemp("", "syllecta-browser-"))
 	defer os.RemoveAll(dir)
-	binary = sync.OnceValue(func() string { return must(testcluster.Build(dir)) })
+	binary = sync.OnceValue(func() string { return assert.MustGet(testcluster.Build(dir)) })
 	m.Run()
-}
-
-func must[T any](v T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return v
 }
 
 // dev is what `syllecta dev --json` prints when it is ready.
@@ -58,8 +52,8 @@ func startDevWith(t *testing.T, cmd *exec.Cmd) *dev {
 	cmd.Args = append(cmd.Args, "--json", "--raft-multiplier=3", fmt.Sprint("--port=", testcluster.FreeBlock(t)))
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
-	stdout := must(cmd.StdoutPipe())
-	p := must(testcluster.StartProcess(cmd, "", nil))
+	stdout := assert.MustGet(cmd.StdoutPipe())
+	p := assert.MustGet(testcluster.StartProcess(cmd, "", nil))
 	stop := func() { p.Signal(syscall.SIGINT); <-p.Exited }
 	t.Cleanup(stop)
 	d := &dev{process: cmd.Process}
@@ -74,8 +68,8 @@ func startDevWith(t *testing.T, cmd *exec.Cmd) *dev {
 		urls = append(urls, d.Nodes[i].URL)
 	}
 	servers := client.WithServers(urls...)
-	d.adminToken = strings.TrimSpace(string(must(os.ReadFile(d.AdminTokenFile))))
-	d.admin = must(client.New(servers, client.WithAdminToken(d.adminToken)))
-	d.demo = must(client.New(servers, client.WithAPIKey(d.APIKey)))
+	d.adminToken = strings.TrimSpace(string(assert.MustGet(os.ReadFile(d.AdminTokenFile))))
+	d.admin = assert.MustGet(client.New(servers, client.WithAdminToken(d.adminToken)))
+	d.demo = assert.MustGet(client.New(servers, client.WithAPIKey(d.APIKey)))
 	return d
 }

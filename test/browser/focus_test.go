@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp/kb"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestFocusMovesToDetailsAndBack uses the lists with a keyboard.
@@ -25,7 +26,7 @@ func TestFocusMovesToDetailsAndBack(t *testing.T) {
 	d := startDev(t)
 	first.signIn(d)
 	admin := d.admin.ForTenant("demo")
-	must(admin.UpdateTenant(t.Context(), types.TenantChange{PayloadPolicy: new("raw_debug_window")}))
+	assert.MustGet(admin.UpdateTenant(t.Context(), types.TenantChange{PayloadPolicy: new("raw_debug_window")}))
 	addStripe(first, destination.URL)
 	failing, deadLetter := addData(t, d, destination.URL)
 
@@ -56,7 +57,7 @@ func TestFocusMovesToDetailsAndBack(t *testing.T) {
 	run("search result and the browser's Back", "/t/demo/search?q=order-300", 1440, func(b *tab) {
 		row := b.openLastRow()
 		b.awaitFocus("main h1")
-		must(evaluate[bool](b, `setTimeout(() => history.back()), true`))
+		assert.MustGet(evaluate[bool](b, `setTimeout(() => history.back()), true`))
 		b.awaitFocus(row)
 	})
 	run("link to an event", "/t/demo/events?event="+deadLetter, 1440, func(b *tab) {
@@ -72,8 +73,8 @@ func TestFocusMovesToDetailsAndBack(t *testing.T) {
 		b.openLastRow()
 		b.awaitFocus("#event h2")
 		repaired := types.SourceSettings{CallbackURL: &destination.URL}
-		must(admin.UpdateSource(b.ctx, failing, types.SourceChange{SourceSettings: repaired}))
-		must(admin.ReplayEvent(b.ctx, deadLetter))
+		assert.MustGet(admin.UpdateSource(b.ctx, failing, types.SourceChange{SourceSettings: repaired}))
+		assert.MustGet(admin.ReplayEvent(b.ctx, deadLetter))
 		b.await(`document.querySelector('#event .state').innerText === 'Delivered'`)
 		b.awaitFocus("#event h2") // the live update has kept the focus
 		b.pressKey(kb.Escape)
@@ -105,7 +106,7 @@ func replayWithKeyboard(b *tab) {
 func (b *tab) openLastRow() string {
 	b.t.Helper()
 	b.await(`[...document.querySelectorAll('.open')].at(-1).focus(), true`)
-	href := must(evaluate[string](b, `document.activeElement.getAttribute('href')`))
+	href := assert.MustGet(evaluate[string](b, `document.activeElement.getAttribute('href')`))
 	b.pressKey(kb.Enter)
 	return fmt.Sprintf(".open[href=%q]", href)
 }

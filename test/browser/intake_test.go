@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -17,7 +18,7 @@ import (
 func addIntake(t *testing.T, d *dev, destination string) (refusing, repeating string) {
 	ctx, admin := t.Context(), d.admin.ForTenant("demo")
 	add := func(name, secret string) *types.Source {
-		return must(admin.CreateSource(ctx, types.NewSource{
+		return assert.MustGet(admin.CreateSource(ctx, types.NewSource{
 			Provider: "generic", Name: name, Secrets: []string{secret},
 			SourceSettings: types.SourceSettings{
 				CallbackURL: &destination, Dedupe: "id", Options: &types.SourceOptions{HMAC: &types.HMAC{Header: "Signature"}},
@@ -27,10 +28,10 @@ func addIntake(t *testing.T, d *dev, destination string) (refusing, repeating st
 	send := func(node int, to *types.Source, body, encoding string) {
 		mac := hmac.New(sha256.New, []byte("the right secret"))
 		mac.Write([]byte(body))
-		r := must(http.NewRequestWithContext(ctx, "POST", d.Nodes[node].URL+to.IngressPath, strings.NewReader(body)))
+		r := assert.MustGet(http.NewRequestWithContext(ctx, "POST", d.Nodes[node].URL+to.IngressPath, strings.NewReader(body)))
 		r.Header.Set("Signature", hex.EncodeToString(mac.Sum(nil)))
 		r.Header.Set("Content-Encoding", encoding)
-		must(http.DefaultClient.Do(r)).Body.Close()
+		assert.MustGet(http.DefaultClient.Do(r)).Body.Close()
 	}
 	wrong, right := add("wrong", "another secret"), add("right", "the right secret")
 	send(0, right, `{"id":"1","attempt":1}`, "identity")
@@ -38,7 +39,7 @@ func addIntake(t *testing.T, d *dev, destination string) (refusing, repeating st
 	for node := range d.Nodes {
 		send(node, wrong, `{"id":"1"}`, "identity")
 	}
-	leader := must(d.admin.Cluster(ctx)).LeaderURL
+	leader := assert.MustGet(d.admin.Cluster(ctx)).LeaderURL
 	// Followers refuse an encoded body themselves, and count it once they know the source.
 	if !testcluster.Holds(func() bool {
 		for node := range d.Nodes {
@@ -46,7 +47,7 @@ func addIntake(t *testing.T, d *dev, destination string) (refusing, repeating st
 				send(node, wrong, "{}", "gzip")
 			}
 		}
-		return slices.ContainsFunc(must(admin.Source(ctx, wrong.ID, types.SourceQuery{})).Intake.Refusals,
+		return slices.ContainsFunc(assert.MustGet(admin.Source(ctx, wrong.ID, types.SourceQuery{})).Intake.Refusals,
 			func(r types.Refusal) bool { return r.Reason == "unreadable" })
 	}) {
 		t.Fatal("the refusals of the followers are not shown")
@@ -56,7 +57,7 @@ func addIntake(t *testing.T, d *dev, destination string) (refusing, repeating st
 
 // addMismatch returns a source that rejects all webhooks because its options lack the signature's prefix.
 func addMismatch(t *testing.T, d *dev, destination string) string {
-	source := must(d.admin.ForTenant("demo").CreateSource(t.Context(), types.NewSource{
+	source := assert.MustGet(d.admin.ForTenant("demo").CreateSource(t.Context(), types.NewSource{
 		Provider: "generic", Name: "notion", Secrets: []string{"the right secret"},
 		SourceSettings: types.SourceSettings{
 			CallbackURL: &destination, Options: &types.SourceOptions{HMAC: &types.HMAC{Header: "X-Notion-Signature"}},
@@ -66,9 +67,9 @@ func addMismatch(t *testing.T, d *dev, destination string) string {
 	mac := hmac.New(sha256.New, []byte("the right secret"))
 	mac.Write([]byte(body))
 	for range 3 {
-		r := must(http.NewRequestWithContext(t.Context(), "POST", d.Nodes[0].URL+source.IngressPath, strings.NewReader(body)))
+		r := assert.MustGet(http.NewRequestWithContext(t.Context(), "POST", d.Nodes[0].URL+source.IngressPath, strings.NewReader(body)))
 		r.Header.Set("X-Notion-Signature", "sha256="+hex.EncodeToString(mac.Sum(nil)))
-		must(http.DefaultClient.Do(r)).Body.Close()
+		assert.MustGet(http.DefaultClient.Do(r)).Body.Close()
 	}
 	return source.ID
 }

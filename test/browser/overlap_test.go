@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -20,7 +21,7 @@ func (b *tab) checkOverlaps(page string, widths ...int64) {
 	b.await(`document.querySelectorAll('details:not([name])').forEach(d => { d.open = true }), true`)
 	for _, width := range widths {
 		b.show(view{width, "light"})
-		for _, fault := range must(evaluate[[]string](b, findOverlaps)) {
+		for _, fault := range assert.MustGet(evaluate[[]string](b, findOverlaps)) {
 			b.t.Errorf("%s, %d px: %s", page, width, fault)
 		}
 	}
@@ -32,14 +33,14 @@ func TestWarningsDoNotOverlap(t *testing.T) {
 	b := openTab(t, true)
 	d := startDev(t)
 	b.signIn(d)
-	source := must(d.admin.ForTenant("demo").CreateSource(t.Context(), types.NewSource{
+	source := assert.MustGet(d.admin.ForTenant("demo").CreateSource(t.Context(), types.NewSource{
 		Provider: "generic", Name: "european-subscriptions", Secrets: []string{"a secret"},
 	}))
 	const rejectedWebhooks = 70 // a node warns above 60
 	for range rejectedWebhooks {
-		r := must(http.NewRequestWithContext(t.Context(), "POST", d.Nodes[0].URL+source.IngressPath, strings.NewReader("{}")))
+		r := assert.MustGet(http.NewRequestWithContext(t.Context(), "POST", d.Nodes[0].URL+source.IngressPath, strings.NewReader("{}")))
 		r.Header.Set("X-Syllecta-Signature", "t=1,v1=00")
-		must(http.DefaultClient.Do(r)).Body.Close()
+		assert.MustGet(http.DefaultClient.Do(r)).Body.Close()
 	}
 
 	for _, page := range []struct{ name, path, says string }{
@@ -64,22 +65,22 @@ func TestLongNamesDoNotOverlap(t *testing.T) {
 	const eventType = "customer.subscription.pending_update_applied"
 	name := strings.Repeat("warehouse", 3)
 	admin := d.admin.ForTenant("demo")
-	must(admin.UpdateTenant(t.Context(), types.TenantChange{PayloadPolicy: new("raw_debug_window")}))
-	must(admin.CreateKey(t.Context(), types.NewKey{Name: name + name, Scopes: []string{"usage:read"}}))
-	must(d.admin.PutPlan(t.Context(), types.Plan{Name: name}))
-	must(d.admin.CreateTenant(t.Context(), types.NewTenant{Slug: name, Name: name + name, Plan: name}))
-	source := must(admin.CreateSource(t.Context(), types.NewSource{
+	assert.MustGet(admin.UpdateTenant(t.Context(), types.TenantChange{PayloadPolicy: new("raw_debug_window")}))
+	assert.MustGet(admin.CreateKey(t.Context(), types.NewKey{Name: name + name, Scopes: []string{"usage:read"}}))
+	assert.MustGet(d.admin.PutPlan(t.Context(), types.Plan{Name: name}))
+	assert.MustGet(d.admin.CreateTenant(t.Context(), types.NewTenant{Slug: name, Name: name + name, Plan: name}))
+	source := assert.MustGet(admin.CreateSource(t.Context(), types.NewSource{
 		Provider: "generic", Name: name, Secrets: []string{"a secret"},
 		SourceSettings: types.SourceSettings{
 			CallbackURL: new("listener"), Raw: new(true), Options: &types.SourceOptions{Token: &types.Token{Header: "X-Key"}},
 		},
 	}))
 	body := strings.NewReader(`{"id":"1","type":"` + eventType + `"}`)
-	r := must(http.NewRequestWithContext(t.Context(), "POST", d.Nodes[0].URL+source.IngressPath, body))
+	r := assert.MustGet(http.NewRequestWithContext(t.Context(), "POST", d.Nodes[0].URL+source.IngressPath, body))
 	r.Header.Set("X-Key", "a secret")
 	r.Header.Set("X-"+name, name+name)
-	must(http.DefaultClient.Do(r)).Body.Close()
-	event := must(admin.Events(t.Context(), types.EventQuery{})).Events[0].EventID
+	assert.MustGet(http.DefaultClient.Do(r)).Body.Close()
+	event := assert.MustGet(admin.Events(t.Context(), types.EventQuery{})).Events[0].EventID
 
 	for page, path := range map[string]string{
 		"events":  "/t/demo/events",

@@ -14,6 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -43,7 +44,7 @@ const faults = `axe.run({preload: false, resultTypes: ['violations'], rules: {'t
 ])`
 
 func (b *tab) show(v view) {
-	must(chromedp.Call(b.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
+	assert.MustGet(chromedp.Call(b.ctx, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{
 		{Name: "prefers-color-scheme", Value: v.theme}, {Name: "prefers-reduced-motion", Value: "reduce"},
 	}}))
 	b.do("resizing", chromedp.EmulateViewport(v.width, 900))
@@ -63,10 +64,10 @@ func TestEveryPage(t *testing.T) {
 	check := func(name, says string) {
 		t.Helper()
 		b.see(says)
-		must(evaluate[bool](b, string(axe)+`; if (typeof paused === 'boolean') paused = true; true`)) // no live update while axe reads
+		assert.MustGet(evaluate[bool](b, string(axe)+`; if (typeof paused === 'boolean') paused = true; true`)) // no live update while axe reads
 		for _, v := range checkedViews() {
 			b.show(v)
-			for _, fault := range must(evaluate[[]string](b, faults)) {
+			for _, fault := range assert.MustGet(evaluate[[]string](b, faults)) {
 				t.Errorf("%s, %d px, %s: %s", name, v.width, v.theme, fault)
 			}
 		}
@@ -186,8 +187,8 @@ func (b *tab) photograph(name string) {
 	}
 	for _, v := range []view{{390, "dark"}, {1440, "light"}} {
 		b.show(v)
-		must(evaluate[bool](b, `scrollTo(0, 0), true`))
-		picture := must(chromedp.Run(b.ctx, chromedp.FullScreenshot(100)))
+		assert.MustGet(evaluate[bool](b, `scrollTo(0, 0), true`))
+		picture := assert.MustGet(chromedp.Run(b.ctx, chromedp.FullScreenshot(100)))
 		if err := os.WriteFile(filepath.Join(*shots, fmt.Sprintf("%s-%d.png", name, v.width)), picture, 0o644); err != nil {
 			b.t.Fatal(err)
 		}
@@ -197,27 +198,27 @@ func (b *tab) photograph(name string) {
 // addData gives the tenant demo a plan, records, a lapsed lock and events. It returns a source that fails and its dead letter.
 func addData(t *testing.T, d *dev, destination string) (source, event string) {
 	ctx, admin := t.Context(), d.admin.ForTenant("demo")
-	must(d.admin.PutPlan(ctx, types.Plan{Name: "gold", MonthlyClaims: 25, MonthlyEvents: 1000}))
-	must(admin.UpdateTenant(ctx, types.TenantChange{Plan: new("gold")}))
-	must(d.demo.ClaimRecord(ctx, types.Claim{Scope: "payouts", Key: "payout-17", Owner: longOwner, LockMs: new(int64(1000))}))
+	assert.MustGet(d.admin.PutPlan(ctx, types.Plan{Name: "gold", MonthlyClaims: 25, MonthlyEvents: 1000}))
+	assert.MustGet(admin.UpdateTenant(ctx, types.TenantChange{Plan: new("gold")}))
+	assert.MustGet(d.demo.ClaimRecord(ctx, types.Claim{Scope: "payouts", Key: "payout-17", Owner: longOwner, LockMs: new(int64(1000))}))
 	for i := range 20 {
 		claim := types.Claim{Scope: "orders", Key: fmt.Sprint("order-", 3001+i)}
-		must(d.demo.ClaimRecord(ctx, claim))
-		must(d.demo.CompleteRecord(ctx, types.Completion{Scope: claim.Scope, Key: claim.Key, Body: json.RawMessage(`{"status":"paid"}`)}))
-		must(d.demo.ClaimRecord(ctx, claim))
+		assert.MustGet(d.demo.ClaimRecord(ctx, claim))
+		assert.MustGet(d.demo.CompleteRecord(ctx, types.Completion{Scope: claim.Scope, Key: claim.Key, Body: json.RawMessage(`{"status":"paid"}`)}))
+		assert.MustGet(d.demo.ClaimRecord(ctx, claim))
 	}
 	for range 6 {
-		must(admin.SimulateChargeback(ctx, types.Simulation{Provider: "stripe", Amount: 4200, Currency: "eur"}))
+		assert.MustGet(admin.SimulateChargeback(ctx, types.Simulation{Provider: "stripe", Amount: 4200, Currency: "eur"}))
 	}
-	failing := must(admin.CreateSource(ctx, types.NewSource{
+	failing := assert.MustGet(admin.CreateSource(ctx, types.NewSource{
 		Provider: "adyen", Secrets: []string{"44782DEF547AAA06C910C43932B1EB0C71FC68D9D0C057550C48EC2ACF6BA056"},
 		SourceSettings: types.SourceSettings{CallbackURL: new(destination + "/broken"), RetryDelaysSeconds: []int64{0, 1}},
 	}))
-	must(admin.SimulateChargeback(ctx, types.Simulation{Provider: "adyen", Amount: 990, Currency: "eur", SimulateLifecycle: new(false)}))
+	assert.MustGet(admin.SimulateChargeback(ctx, types.Simulation{Provider: "adyen", Amount: 990, Currency: "eur", SimulateLifecycle: new(false)}))
 	var dead []types.Event
 	if !testcluster.Holds(func() bool {
-		dead = must(admin.Events(ctx, types.EventQuery{Status: "delivery_failed"})).Events
-		return len(dead) > 0 && len(must(admin.Locks(ctx, types.LockQuery{})).Records) > 0
+		dead = assert.MustGet(admin.Events(ctx, types.EventQuery{Status: "delivery_failed"})).Events
+		return len(dead) > 0 && len(assert.MustGet(admin.Locks(ctx, types.LockQuery{})).Records) > 0
 	}) {
 		t.Fatal("no event has failed, or no lock has lapsed")
 	}

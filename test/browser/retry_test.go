@@ -14,6 +14,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -109,7 +110,7 @@ func startIncident(t *testing.T, d *dev, clock *pastClock) *incident {
 	in := &incident{shop: shop{t: t, node: d.Nodes[0].URL, admin: d.admin.ForTenant("demo")}, clock: clock}
 	service := httptest.NewServer(in)
 	t.Cleanup(service.Close)
-	in.source = must(in.admin.CreateSource(t.Context(), types.NewSource{
+	in.source = assert.MustGet(in.admin.CreateSource(t.Context(), types.NewSource{
 		Provider: "stripe", Secrets: []string{stripeSecret}, SourceSettings: types.SourceSettings{CallbackURL: &service.URL},
 	}))
 	return in
@@ -159,10 +160,10 @@ func (in *incident) awaitAttempts() (next time.Time) {
 		in.sendAt(in.clock.now(), stripeEvent("payment_intent.succeeded", "pi_", knownCustomer))
 		testcluster.Eventually(in.t, "the payment is delivered", func() bool {
 			time.Sleep(60 * time.Millisecond) // a tenant may list its events 20 times per second
-			queued := must(in.admin.Events(in.t.Context(), types.EventQuery{Status: "queued"})).Events
+			queued := assert.MustGet(in.admin.Events(in.t.Context(), types.EventQuery{Status: "queued"})).Events
 			return !slices.ContainsFunc(queued, func(e types.Event) bool { return e.Attempts == 0 })
 		})
-		state := must(in.admin.Source(in.t.Context(), in.source.ID, types.SourceQuery{})).Delivery
+		state := assert.MustGet(in.admin.Source(in.t.Context(), in.source.ID, types.SourceQuery{})).Delivery
 		next = state.NextAttemptAt.Time
 		nothingIsDue := state.Queued == 0 || next.After(in.clock.now())
 		return nothingIsDue && state.LastFailure == nil
@@ -205,7 +206,7 @@ func (b *tab) checkOnPhone(name, selector string) {
 		const box = e.getBoundingClientRect()
 		return box.width === 0 || box.left < 0 || box.right > innerWidth || box.bottom > innerHeight
 	}).map(e => e.innerText)`, selector)
-	for _, text := range must(evaluate[[]string](b, offScreen)) {
+	for _, text := range assert.MustGet(evaluate[[]string](b, offScreen)) {
 		b.t.Errorf("%s: %q is off screen at 390 px", name, text)
 	}
 	b.photograph(name)

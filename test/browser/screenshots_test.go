@@ -9,6 +9,7 @@ import (
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -123,8 +124,8 @@ func (b *tab) capture(shot screenshot) []byte {
 	b.t.Helper()
 	last := fmt.Sprintf(`document.querySelector(%q)`, shot.last)
 	b.await(last + ` !== null`)
-	bottom := must(evaluate[float64](b, last+`.getBoundingClientRect().bottom`))
+	bottom := assert.MustGet(evaluate[float64](b, last+`.getBoundingClientRect().bottom`))
 	height := max(int64(bottom)+bottomMargin, minHeight)
 	b.do("cropping", chromedp.EmulateViewport(shot.width, height))
-	return must(chromedp.Run(b.ctx, chromedp.CaptureScreenshot()))
+	return assert.MustGet(chromedp.Run(b.ctx, chromedp.CaptureScreenshot()))
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestSearchAccumulates searches payloads that are too large for one step. The oldest and the newest event match.
@@ -17,18 +18,18 @@ func TestSearchAccumulates(t *testing.T) {
 	t.Parallel()
 	d := startDev(t)
 	const token = "the token of the provider"
-	source := must(d.admin.ForTenant("demo").CreateSource(t.Context(), types.NewSource{
+	source := assert.MustGet(d.admin.ForTenant("demo").CreateSource(t.Context(), types.NewSource{
 		Provider: "generic", Secrets: []string{token},
 		SourceSettings: types.SourceSettings{Options: &types.SourceOptions{Token: &types.Token{Header: "X-Token"}}},
 	}))
 	send := func(id, order string) {
 		body := fmt.Sprintf(`{"id":%q,"type":"order.paid","order":%q%s}`, id, order, strings.Repeat(" ", 500<<10))
-		r := must(http.NewRequestWithContext(t.Context(), "POST", d.Nodes[0].URL+source.IngressPath, strings.NewReader(body)))
+		r := assert.MustGet(http.NewRequestWithContext(t.Context(), "POST", d.Nodes[0].URL+source.IngressPath, strings.NewReader(body)))
 		r.Header.Set("X-Token", token)
-		response := must(http.DefaultClient.Do(r))
+		response := assert.MustGet(http.DefaultClient.Do(r))
 		defer response.Body.Close()
 		if response.StatusCode != http.StatusOK {
-			t.Fatalf("the webhook got %s: %s", response.Status, must(io.ReadAll(response.Body)))
+			t.Fatalf("the webhook got %s: %s", response.Status, assert.MustGet(io.ReadAll(response.Body)))
 		}
 	}
 	send("oldest", "order-48200")
@@ -39,13 +40,13 @@ func TestSearchAccumulates(t *testing.T) {
 
 	for _, script := range []bool{true, false} {
 		b := openTab(t, script)
-		link := must(d.admin.CreateSignInLink(t.Context(), types.NewSignInLink{Tenant: "demo"}))
+		link := assert.MustGet(d.admin.CreateSignInLink(t.Context(), types.NewSignInLink{Tenant: "demo"}))
 		b.open(link.URL)
 		b.click("Continue")
 		b.see("Overview")
-		b.open(must(evaluate[string](b, "location.origin")) + "/backoffice/t/demo/search?q=order-48200")
+		b.open(assert.MustGet(evaluate[string](b, "location.origin")) + "/backoffice/t/demo/search?q=order-48200")
 		for !script && strings.Contains(b.text(), "found so far") {
-			b.open(must(evaluate[string](b, `document.getElementById('search-on').href`)))
+			b.open(assert.MustGet(evaluate[string](b, `document.getElementById('search-on').href`)))
 		}
 		b.see("2 events found.")
 		b.see("back to the oldest event")

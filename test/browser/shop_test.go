@@ -15,6 +15,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -42,10 +43,10 @@ type shop struct {
 // openShop creates the tenant shop with API keys, a sign-in link, records and webhook events.
 func openShop(t *testing.T, d *dev) *shop {
 	plan := types.Plan{Name: "standard", MonthlyClaims: 1000, MonthlyEvents: 500, MaxStoredBytes: 100_000_000}
-	must(d.admin.PutPlan(t.Context(), plan))
-	must(d.admin.CreateTenant(t.Context(), types.NewTenant{Slug: "shop", Plan: plan.Name}))
+	assert.MustGet(d.admin.PutPlan(t.Context(), plan))
+	assert.MustGet(d.admin.CreateTenant(t.Context(), types.NewTenant{Slug: "shop", Plan: plan.Name}))
 	link := types.NewSignInLink{Tenant: "shop", Name: "support", Scopes: []string{"events:read", "webhooks:read"}, LinkSeconds: 3600}
-	must(d.admin.CreateSignInLink(t.Context(), link))
+	assert.MustGet(d.admin.CreateSignInLink(t.Context(), link))
 
 	s := &shop{t: t, node: d.Nodes[0].URL, admin: d.admin.ForTenant("shop")}
 	s.addKeys()
@@ -58,31 +59,31 @@ func openShop(t *testing.T, d *dev) *shop {
 func (s *shop) addKeys() {
 	ctx := s.t.Context()
 	nextYear := &types.Time{Time: time.Now().AddDate(1, 0, 0)}
-	key := must(s.admin.CreateKey(ctx, types.NewKey{Name: "Checkout service", Scopes: []string{"records:write", "records:read"}}))
-	must(s.admin.CreateKey(ctx, types.NewKey{Name: "Local development", Scopes: []string{"webhooks:listen"}, ExpiresAt: nextYear}))
-	must(s.admin.CreateKey(ctx, types.NewKey{Name: "Usage reports", Scopes: []string{"usage:read"}, ExpiresAt: nextYear}))
-	s.checkout = must(client.New(client.WithServers(s.node), client.WithAPIKey(key.Secret)))
+	key := assert.MustGet(s.admin.CreateKey(ctx, types.NewKey{Name: "Checkout service", Scopes: []string{"records:write", "records:read"}}))
+	assert.MustGet(s.admin.CreateKey(ctx, types.NewKey{Name: "Local development", Scopes: []string{"webhooks:listen"}, ExpiresAt: nextYear}))
+	assert.MustGet(s.admin.CreateKey(ctx, types.NewKey{Name: "Usage reports", Scopes: []string{"usage:read"}, ExpiresAt: nextYear}))
+	s.checkout = assert.MustGet(client.New(client.WithServers(s.node), client.WithAPIKey(key.Secret)))
 }
 
 // addRecords adds two lapsed locks, a held lock, a record whose lock was taken over, and paid orders, some of them retried.
 func (s *shop) addRecords() {
 	ctx := s.t.Context()
 	for _, key := range []string{"order-2998", "order-2999"} {
-		must(s.checkout.ClaimRecord(ctx, types.Claim{Scope: "orders", Key: key, Owner: "web-1/5f0c2a9e", LockMs: new(int64(shortLeaseMs))}))
+		assert.MustGet(s.checkout.ClaimRecord(ctx, types.Claim{Scope: "orders", Key: key, Owner: "web-1/5f0c2a9e", LockMs: new(int64(shortLeaseMs))}))
 	}
 	held := types.Claim{Scope: "orders", Key: "order-3000", Owner: "web-2/b41d77c3", LockMs: new(time.Hour.Milliseconds())}
-	must(s.checkout.ClaimRecord(ctx, held))
+	assert.MustGet(s.checkout.ClaimRecord(ctx, held))
 
 	crashed := types.Claim{Scope: "orders", Key: "order-3001", Owner: "web-1/5f0c2a9e"}
 	takeOver(s.t, s.checkout, crashed, "web-2/b41d77c3", `{"status":"paid"}`)
 
 	for i := range 120 {
 		claim := types.Claim{Scope: "orders", Key: fmt.Sprint("order-", 3002+i), Owner: "web-2/b41d77c3"}
-		lock := must(s.checkout.ClaimRecord(ctx, claim))
+		lock := assert.MustGet(s.checkout.ClaimRecord(ctx, claim))
 		result := types.Completion{Scope: claim.Scope, Key: claim.Key, Token: lock.Token, Body: json.RawMessage(`{"status":"paid"}`)}
-		must(s.checkout.CompleteRecord(ctx, result))
+		assert.MustGet(s.checkout.CompleteRecord(ctx, result))
 		if i%10 == 0 {
-			must(s.checkout.ClaimRecord(ctx, claim))
+			assert.MustGet(s.checkout.ClaimRecord(ctx, claim))
 		}
 	}
 }
@@ -96,15 +97,15 @@ func addTutorialRecord(t *testing.T, d *dev) {
 // takeOver lets the lock of a claim lapse. Then the successor takes the lock over, and saves the result.
 func takeOver(t *testing.T, c *client.Client, crashed types.Claim, successor, result string) {
 	crashed.LockMs = new(int64(shortLeaseMs))
-	must(c.ClaimRecord(t.Context(), crashed))
+	assert.MustGet(c.ClaimRecord(t.Context(), crashed))
 
 	retry := types.Claim{Scope: crashed.Scope, Key: crashed.Key, Owner: successor}
 	var lock *types.ClaimResult
 	testcluster.Eventually(t, "the lock is taken over", func() bool {
-		lock = must(c.ClaimRecord(t.Context(), retry))
+		lock = assert.MustGet(c.ClaimRecord(t.Context(), retry))
 		return lock.Locked
 	})
-	must(c.CompleteRecord(t.Context(), types.Completion{Scope: retry.Scope, Key: retry.Key, Token: lock.Token, Body: json.RawMessage(result)}))
+	assert.MustGet(c.CompleteRecord(t.Context(), types.Completion{Scope: retry.Scope, Key: retry.Key, Token: lock.Token, Body: json.RawMessage(result)}))
 }
 
 // addSource adds a Stripe source with three destinations.
@@ -113,16 +114,16 @@ func (s *shop) addSource() {
 	service := httptest.NewServer(http.HandlerFunc(receiveDelivery))
 	s.t.Cleanup(service.Close)
 
-	s.source = must(s.admin.CreateSource(ctx, types.NewSource{
+	s.source = assert.MustGet(s.admin.CreateSource(ctx, types.NewSource{
 		Provider: "stripe", Secrets: []string{stripeSecret},
 		SourceSettings: types.SourceSettings{CallbackURL: new(service.URL + "/orders"), EventTypes: []string{"payment.*"}},
 	}))
 	billing := types.DestinationSettings{
 		CallbackURL: new(service.URL + "/billing"), EventTypes: []string{"invoice.*"}, RetryDelaysSeconds: []int64{1, 2},
 	}
-	must(s.admin.CreateDestination(ctx, s.source.ID, types.NewDestination{Name: "billing", DestinationSettings: billing}))
+	assert.MustGet(s.admin.CreateDestination(ctx, s.source.ID, types.NewDestination{Name: "billing", DestinationSettings: billing}))
 	analytics := types.DestinationSettings{CallbackURL: new(service.URL + "/analytics"), EventTypes: []string{"payment.refunded"}}
-	must(s.admin.CreateDestination(ctx, s.source.ID, types.NewDestination{Name: "analytics", DestinationSettings: analytics}))
+	assert.MustGet(s.admin.CreateDestination(ctx, s.source.ID, types.NewDestination{Name: "analytics", DestinationSettings: analytics}))
 }
 
 // receiveDelivery accepts each event that is not about unknownCustomer.
@@ -153,7 +154,7 @@ func (s *shop) addEvents() {
 		s.awaitDeliveries()
 	}
 
-	failed := must(s.admin.Events(s.t.Context(), types.EventQuery{Status: "delivery_failed"}))
+	failed := assert.MustGet(s.admin.Events(s.t.Context(), types.EventQuery{Status: "delivery_failed"}))
 	s.deadLetter = failed.Events[0].EventID
 }
 
@@ -161,9 +162,9 @@ func (s *shop) awaitDeliveries() {
 	var queued []types.Event
 	testcluster.Eventually(s.t, "no event is queued", func() bool {
 		time.Sleep(100 * time.Millisecond) // a tenant may list its events 20 times per second
-		queued = must(s.admin.Events(s.t.Context(), types.EventQuery{Status: "queued"})).Events
+		queued = assert.MustGet(s.admin.Events(s.t.Context(), types.EventQuery{Status: "queued"})).Events
 		return len(queued) == 0
-	}, func() string { return string(must(json.Marshal(queued))) })
+	}, func() string { return string(assert.MustGet(json.Marshal(queued))) })
 }
 
 // stripeEvent returns the body of a new webhook. idPrefix begins the ID of the object that the event is about.
@@ -183,12 +184,12 @@ func (s *shop) sendAt(at time.Time, body string) {
 	mac := hmac.New(sha256.New, []byte(stripeSecret))
 	fmt.Fprintf(mac, "%d.%s", now, body)
 
-	r := must(http.NewRequestWithContext(s.t.Context(), "POST", s.node+s.source.IngressPath, strings.NewReader(body)))
+	r := assert.MustGet(http.NewRequestWithContext(s.t.Context(), "POST", s.node+s.source.IngressPath, strings.NewReader(body)))
 	r.Header.Set("Content-Type", "application/json")
 	r.Header.Set("Stripe-Signature", fmt.Sprintf("t=%d,v1=%x", now, mac.Sum(nil)))
-	response := must(http.DefaultClient.Do(r))
+	response := assert.MustGet(http.DefaultClient.Do(r))
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusOK {
-		s.t.Fatalf("the webhook got %s: %s", response.Status, must(io.ReadAll(response.Body)))
+		s.t.Fatalf("the webhook got %s: %s", response.Status, assert.MustGet(io.ReadAll(response.Body)))
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -45,7 +46,7 @@ func TestWooCommerceNeedsNoJSON(t *testing.T) {
 	b.see("Copy the signing secret now")
 
 	admin := d.admin.ForTenant("demo")
-	source := must(admin.Sources(t.Context(), types.SourceQuery{})).Sources[0]
+	source := assert.MustGet(admin.Sources(t.Context(), types.SourceQuery{})).Sources[0]
 	webhookURL := d.Nodes[0].URL + source.IngressPath
 	updateWooCommerceOrder(t, webhookURL, "10.00", http.StatusOK)
 	updateWooCommerceOrder(t, webhookURL, "20.00", http.StatusOK)
@@ -53,7 +54,7 @@ func TestWooCommerceNeedsNoJSON(t *testing.T) {
 
 	signature := types.HMAC{Header: wooCommerceHeader, TypeHeader: "X-WC-Webhook-Topic"}
 	wrongEncoding := types.SourceSettings{Options: &types.SourceOptions{HMAC: &signature}}
-	must(admin.UpdateSource(t.Context(), source.ID, types.SourceChange{SourceSettings: wrongEncoding}))
+	assert.MustGet(admin.UpdateSource(t.Context(), source.ID, types.SourceChange{SourceSettings: wrongEncoding}))
 	updateWooCommerceOrder(t, webhookURL, "30.00", http.StatusBadRequest)
 
 	b.open(d.Nodes[0].URL + "/backoffice/t/demo/sources/" + source.ID)
@@ -74,12 +75,12 @@ func updateWooCommerceOrder(t *testing.T, url, total string, wantStatus int) {
 	mac := hmac.New(sha256.New, []byte(wooCommerceSecret))
 	mac.Write([]byte(body))
 
-	r := must(http.NewRequestWithContext(t.Context(), "POST", url, strings.NewReader(body)))
+	r := assert.MustGet(http.NewRequestWithContext(t.Context(), "POST", url, strings.NewReader(body)))
 	r.Header.Set("X-WC-Webhook-Topic", "order.updated")
 	r.Header.Set(wooCommerceHeader, base64.StdEncoding.EncodeToString(mac.Sum(nil)))
-	response := must(http.DefaultClient.Do(r))
+	response := assert.MustGet(http.DefaultClient.Do(r))
 	defer response.Body.Close()
 	if response.StatusCode != wantStatus {
-		t.Fatalf("the webhook got %s, want %d: %s", response.Status, wantStatus, must(io.ReadAll(response.Body)))
+		t.Fatalf("the webhook got %s, want %d: %s", response.Status, wantStatus, assert.MustGet(io.ReadAll(response.Body)))
 	}
 }

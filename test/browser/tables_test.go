@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -26,13 +27,13 @@ func TestRecordTablesFitEveryWidth(t *testing.T) {
 	for _, state := range []string{"lapsed", "locked", "any"} {
 		b.open(d.Nodes[0].URL + "/backoffice/t/demo/records?state=" + state)
 		b.see("payout-")
-		must(evaluate[bool](b, `paused = true`))
+		assert.MustGet(evaluate[bool](b, `paused = true`))
 		for width := int64(320); width <= 1440; width += 16 {
 			b.show(view{width, "light"})
-			if got := must(evaluate[int64](b, `document.documentElement.scrollWidth`)); got > width {
+			if got := assert.MustGet(evaluate[int64](b, `document.documentElement.scrollWidth`)); got > width {
 				t.Errorf("%s, %d px: the page is %d px wide", state, width, got)
 			}
-			if got := must(evaluate[int64](b, `document.querySelector('td.key').offsetWidth`)); got < minKeyWidth {
+			if got := assert.MustGet(evaluate[int64](b, `document.querySelector('td.key').offsetWidth`)); got < minKeyWidth {
 				t.Errorf("%s, %d px: the key's column is %d px wide, want at least %d", state, width, got, minKeyWidth)
 			}
 		}
@@ -50,12 +51,12 @@ func addWideRecords(t *testing.T, d *dev) {
 	for name, leaseMs := range map[string]int64{"lapsed": shortLeaseMs, "held": 3_600_000} {
 		claim := claimOf(name)
 		claim.LockMs = new(int64(shortLeaseMs))
-		must(d.demo.ClaimRecord(t.Context(), claim))
+		assert.MustGet(d.demo.ClaimRecord(t.Context(), claim))
 		claim.Owner = longOwner + "b"
 		claim.LockMs = &leaseMs
-		testcluster.Eventually(t, "the lock is taken over", func() bool { return must(d.demo.ClaimRecord(t.Context(), claim)).Locked })
+		testcluster.Eventually(t, "the lock is taken over", func() bool { return assert.MustGet(d.demo.ClaimRecord(t.Context(), claim)).Locked })
 	}
 	testcluster.Eventually(t, "the lock has lapsed", func() bool {
-		return len(must(d.demo.Locks(t.Context(), types.LockQuery{State: "lapsed", Prefix: "payout-lapsed"})).Records) > 0
+		return len(assert.MustGet(d.demo.Locks(t.Context(), types.LockQuery{State: "lapsed", Prefix: "payout-lapsed"})).Records) > 0
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -27,11 +28,11 @@ func TestNewcomer(t *testing.T) {
 			b := openTab(t, script)
 			d := startDev(t)
 			b.signIn(d)
-			if runs := must(evaluate[bool](b, `'htmx' in window`)); runs != script {
+			if runs := assert.MustGet(evaluate[bool](b, `'htmx' in window`)); runs != script {
 				t.Fatalf("htmx runs: %t", runs)
 			}
 			b.await(`performance.getEntriesByType('paint').length > 0`)
-			t.Logf("first paint after %.0f ms", must(evaluate[float64](b, `performance.getEntriesByType('paint')[0].startTime`)))
+			t.Logf("first paint after %.0f ms", assert.MustGet(evaluate[float64](b, `performance.getEntriesByType('paint')[0].startTime`)))
 			firstClaim(b, d)
 			firstWebhook(b, d)
 			if script {
@@ -44,7 +45,7 @@ func TestNewcomer(t *testing.T) {
 
 // firstClaim pastes the command that the page shows.
 func firstClaim(b *tab, d *dev) {
-	paste := exec.Command("sh", "-c", must(evaluate[string](b, `document.querySelector('.code pre').textContent`)))
+	paste := exec.Command("sh", "-c", assert.MustGet(evaluate[string](b, `document.querySelector('.code pre').textContent`)))
 	paste.Env = append(os.Environ(), "SYLLECTA_API_KEY="+d.APIKey)
 	if out, err := paste.CombinedOutput(); err != nil {
 		b.t.Fatalf("%v: %s", err, out)
@@ -59,7 +60,7 @@ func firstWebhook(b *tab, d *dev) {
 	var deliveries atomic.Int64
 	destination := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { deliveries.Add(1) }))
 	defer destination.Close()
-	must(d.admin.ForTenant("demo").UpdateTenant(b.ctx, types.TenantChange{PayloadPolicy: new("raw_debug_window")}))
+	assert.MustGet(d.admin.ForTenant("demo").UpdateTenant(b.ctx, types.TenantChange{PayloadPolicy: new("raw_debug_window")}))
 
 	addStripe(b, destination.URL)
 	if b.script {
@@ -67,7 +68,7 @@ func firstWebhook(b *tab, d *dev) {
 	}
 	b.click("Events")
 	b.see("Duplicates")
-	b.click(must(evaluate[string](b, `document.querySelector('a.open').innerText`)))
+	b.click(assert.MustGet(evaluate[string](b, `document.querySelector('a.open').innerText`)))
 	b.see("Payload")
 	b.watch("Delivered")
 	before := deliveries.Load()
@@ -94,7 +95,7 @@ func addStripe(b *tab, destination string) {
 func signedOutInAForm(b *tab, d *dev) {
 	b.open(d.Nodes[0].URL + "/backoffice/t/demo/keys/new")
 	b.fill("name", "Checkout")
-	must(chromedp.Call(b.ctx, network.ClearBrowserCookies, struct{}{}))
+	assert.MustGet(chromedp.Call(b.ctx, network.ClearBrowserCookies, struct{}{}))
 	b.click("Create key")
 	b.see("You were signed out")
 	b.fill("key", d.adminToken)
@@ -106,7 +107,7 @@ func signedOutInAForm(b *tab, d *dev) {
 
 // killLeader watches the Cluster page of a follower.
 func killLeader(b *tab, d *dev) {
-	leader := must(d.admin.Cluster(b.ctx)).LeaderID
+	leader := assert.MustGet(d.admin.Cluster(b.ctx)).LeaderID
 	for i, n := range d.Nodes {
 		if n.Name != leader {
 			continue

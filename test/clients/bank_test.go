@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const (
@@ -197,7 +198,7 @@ func TestReconcile(t *testing.T) {
 		b.mu.Unlock()
 		for _, state := range []string{"locked", "lapsed"} {
 			left, err := b.Locks(t.Context(), types.LockQuery{State: state})
-			if must(t, err); len(left.Records) > 0 {
+			if assert.Must(t, err); len(left.Records) > 0 {
 				t.Errorf("%s: locks are left: %+v", b.name, left.Records)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	syllecta "github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -22,18 +23,18 @@ var cluster testcluster.Cluster
 func killLeader(t *testing.T) {
 	t.Helper()
 	leader, _, err := cluster.Leader()
-	must(t, err)
-	must(t, cluster.Restart(leader))
-	must(t, cluster.WaitReady())
+	assert.Must(t, err)
+	assert.Must(t, cluster.Restart(leader))
+	assert.Must(t, cluster.WaitReady())
 }
 
 // freezeLeader stops the leader with SIGSTOP while during runs. Its rule is that of killLeader.
 func freezeLeader(t *testing.T, during func()) {
 	t.Helper()
 	leader, _, err := cluster.Leader()
-	must(t, err)
-	must(t, cluster.Freeze(leader, during))
-	must(t, cluster.WaitReady())
+	assert.Must(t, err)
+	assert.Must(t, cluster.Freeze(leader, during))
+	assert.Must(t, cluster.WaitReady())
 }
 
 // The labels of syllecta_http_requests_total that tell of batches.
@@ -48,13 +49,13 @@ func requests(t *testing.T, labels string) (sum float64) {
 	series := regexp.MustCompile(`(?m)^syllecta_http_requests_total\{` + labels + `\} (.*)`)
 	for url := range strings.SplitSeq(cluster.Servers, ",") {
 		resp, err := (&http.Client{Timeout: patience}).Get(url + "/metrics")
-		must(t, err)
+		assert.Must(t, err)
 		page, err := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		must(t, err)
+		assert.Must(t, err)
 		if found := series.FindSubmatch(page); found != nil {
 			count, err := strconv.ParseFloat(string(found[1]), 64)
-			must(t, err)
+			assert.Must(t, err)
 			sum += count
 		}
 	}
@@ -76,16 +77,16 @@ func newTenantWith(t *testing.T, settings types.NewTenant) (tn tenant) {
 	t.Helper()
 	var err error
 	tn.slug, tn.keyID, tn.apiKey, err = cluster.NewTenant(t.Context(), settings)
-	must(t, err)
+	assert.Must(t, err)
 	tn.Client, err = syllecta.New(syllecta.WithServers(cluster.Servers), syllecta.WithAPIKey(tn.apiKey))
-	must(t, err)
+	assert.Must(t, err)
 	return tn
 }
 
 // waitForState waits until a record is absent, locked, lapsed or completed.
 func (tn tenant) waitForState(t *testing.T, scope, key, state string) (found *types.RecordState) {
 	t.Helper()
-	must(t, testcluster.Poll(func() (err error) {
+	assert.Must(t, testcluster.Poll(func() (err error) {
 		if found, err = tn.Record(t.Context(), types.RecordQuery{Scope: scope, Key: key}); err == nil && found.State != state {
 			return fmt.Errorf("the record %s is %s, want %s", key, found.State, state)
 		}

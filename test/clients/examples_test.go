@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -84,10 +85,10 @@ func checkoutSections(t *testing.T, root string) map[string]string {
 // startDev starts syllecta dev. It returns a follower's address, and the environment of a reader who knows only that node.
 func startDev(t *testing.T) (address string, env []string) {
 	dir := t.TempDir()
-	must(t, os.Symlink(*binary, dir+"/syllecta"))
+	assert.Must(t, os.Symlink(*binary, dir+"/syllecta"))
 	cmd := exec.Command(*binary, "dev", "--port", "0", "--json", "--data-dir", dir+"/data")
 	p, err := testcluster.StartProcess(cmd, dir+"/log", nil)
-	must(t, err)
+	assert.Must(t, err)
 	t.Cleanup(func() {
 		p.Signal(syscall.SIGTERM)
 		p.AwaitExit()
@@ -141,14 +142,14 @@ func (r *reader) replace(t *testing.T, command, with string) {
 func (r *reader) copy(t *testing.T, dir string) string {
 	leftovers := []string{"node_modules", "dist", "package-lock.json", ".venv", "__pycache__", "bank.json", "queue"}
 	to := filepath.Join(r.checkout, dir)
-	must(t, os.MkdirAll(to, 0o700))
+	assert.Must(t, os.MkdirAll(to, 0o700))
 	for _, entry := range orExit(os.ReadDir(filepath.Join(r.root, dir))) {
 		switch name := filepath.Join(dir, entry.Name()); {
 		case slices.Contains(leftovers, entry.Name()):
 		case entry.IsDir():
 			r.copy(t, name)
 		default:
-			must(t, os.WriteFile(filepath.Join(r.checkout, name), orExit(os.ReadFile(filepath.Join(r.root, name))), 0o600))
+			assert.Must(t, os.WriteFile(filepath.Join(r.checkout, name), orExit(os.ReadFile(filepath.Join(r.root, name))), 0o600))
 		}
 	}
 	return to
@@ -163,8 +164,8 @@ func prepareGo(t *testing.T, r *reader) {
 // prepareGoModule makes the copy a module of its own, as a user's is. So the example can import nothing internal.
 func prepareGoModule(t *testing.T, r *reader) {
 	version := regexp.MustCompile(`(?m)^go .*\n`).Find(orExit(os.ReadFile(r.root + "/go.mod")))
-	must(t, os.WriteFile(r.dir+"/go.mod", fmt.Appendf(nil, "module example\n%s", version), 0o600))
-	must(t, os.WriteFile(r.dir+"/go.work", fmt.Appendf(nil, "%suse .\nuse %q\n", version, r.root), 0o600))
+	assert.Must(t, os.WriteFile(r.dir+"/go.mod", fmt.Appendf(nil, "module example\n%s", version), 0o600))
+	assert.Must(t, os.WriteFile(r.dir+"/go.work", fmt.Appendf(nil, "%suse .\nuse %q\n", version, r.root), 0o600))
 	r.env = append(r.env, "GOWORK="+r.dir+"/go.work")
 }
 
@@ -179,8 +180,8 @@ func prepareTypeScript(t *testing.T, r *reader) {
 		return
 	}
 	client := r.checkout + "/api/client/js"
-	must(t, os.CopyFS(client, os.DirFS(packages+"/syllecta")))
-	must(t, os.WriteFile(client+"/build.js", nil, 0o600)) // the suite "package" checks that an installation builds the client
+	assert.Must(t, os.CopyFS(client, os.DirFS(packages+"/syllecta")))
+	assert.Must(t, os.WriteFile(client+"/build.js", nil, 0o600)) // the suite "package" checks that an installation builds the client
 }
 
 // preparePython lends the example the pip, pytest and build backend of the other tests, so that it needs no registry.
@@ -192,7 +193,7 @@ func preparePython(t *testing.T, r *reader) {
 	for _, name := range []string{"pip", "flit_core", "pytest", "_pytest", "py.py", "pluggy", "iniconfig", "packaging", "pygments"} {
 		packages := r.root + "/test/clients/python/.venv/lib/python*/site-packages/"
 		for _, path := range append(orExit(filepath.Glob(packages+name)), orExit(filepath.Glob(packages+name+"-*.dist-info"))...) {
-			must(t, os.Symlink(path, filepath.Join(lent, filepath.Base(path))))
+			assert.Must(t, os.Symlink(path, filepath.Join(lent, filepath.Base(path))))
 		}
 	}
 	// pip reads the variable of a negative flag inverted: 0 turns the isolation off.
@@ -272,7 +273,7 @@ func (r *reader) serve(t *testing.T, code, want string) (log string) {
 	cmd := r.shell("{ cat; kill -KILL 0; } <&0 &\n" + code)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = file, file, &syscall.SysProcAttr{Setpgid: true}
 	input := orExit(cmd.StdinPipe())
-	must(t, cmd.Start())
+	assert.Must(t, cmd.Start())
 	t.Cleanup(func() {
 		input.Close()
 		cmd.Wait()

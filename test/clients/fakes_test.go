@@ -23,6 +23,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -58,7 +59,7 @@ type fakeResponse struct {
 func TestFakesRespondAsANode(t *testing.T) {
 	t.Parallel()
 	var file struct{ Cases map[string][]fakeStep }
-	must(t, json.Unmarshal(orExit(os.ReadFile("fakes.json")), &file))
+	assert.Must(t, json.Unmarshal(orExit(os.ReadFile("fakes.json")), &file))
 	cases := file.Cases
 	for i := range *fakeCases {
 		cases[fmt.Sprintf("random %d of seed %d", i, *fakeSeed)] = randomFakeCase(rand.New(rand.NewPCG(*fakeSeed, uint64(i))))
@@ -86,7 +87,7 @@ func TestFakesRespondAsANode(t *testing.T) {
 		respond := fakeResponder(t, tn, l)
 		for i, name := range names {
 			got, err := playFakeCase(name, cases[name], respond)
-			must(t, err)
+			assert.Must(t, err)
 			for at, want := range ofNode[i] {
 				if !reflect.DeepEqual(got[at], want) {
 					step := cases[name][at]
@@ -132,7 +133,7 @@ func fakeResponder(t *testing.T, tn tenant, l language) responder {
 	}
 	p := tn.start(t, map[string][]string{"python": inPython("-S", "testdata/fake.py"), "typescript": {"node", "testdata/fake.mjs"}}[l.name]...)
 	return func(r fakeRequest) (response fakeResponse, err error) {
-		must(t, json.NewEncoder(p.stdin).Encode(r))
+		assert.Must(t, json.NewEncoder(p.stdin).Encode(r))
 		return response, json.Unmarshal([]byte(p.line(t)), &response)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
@@ -16,7 +17,7 @@ func TestFirstExamples(t *testing.T) {
 	t.Parallel()
 	read := func(path string) string {
 		text, err := os.ReadFile("../../" + path)
-		must(t, err)
+		assert.Must(t, err)
 		return strings.ReplaceAll(html.UnescapeString(string(text)), "\t", "  ")
 	}
 	tested := read("api/client/README.md") + read("api/client/js/README.md") + read("api/client/python/README.md")
@@ -42,7 +43,7 @@ func TestFirstExamples(t *testing.T) {
 		command[0] = *binary
 		tn := newTenant(t)
 		first, err := tn.command(t, command...).Output()
-		must(t, err)
+		assert.Must(t, err)
 		again, err := tn.command(t, command...).Output()
 		if err != nil || len(first) == 0 || string(again) != string(first) {
 			t.Errorf("%s: the command printed %q, then %q (%v)", path, first, again, err)

@@ -23,6 +23,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/client/idempotency"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/clients/mounts"
 	"github.com/syllecta/syllecta/test/clients/recipes"
 )
@@ -125,9 +126,9 @@ func postTwice(t *testing.T, app http.Handler) (statuses []int) {
 		r := orExit(http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL, nil))
 		r.Header = http.Header{"Idempotency-Key": {key}, "X-Idempotency-Key": {key}}
 		response, err := server.Client().Do(r)
-		must(t, err)
+		assert.Must(t, err)
 		body, err := io.ReadAll(response.Body)
-		must(t, errors.Join(err, response.Body.Close()))
+		assert.Must(t, errors.Join(err, response.Body.Close()))
 		omitted := response.Header.Get("Idempotent-Body-Omitted") == "true" && strings.HasSuffix(t.Name(), "writer")
 		if response.StatusCode == http.StatusPaymentRequired && strings.Count(string(body), "no funds") != 1 && !omitted {
 			t.Errorf("the 402 has the body %q", body)
@@ -140,7 +141,7 @@ func postTwice(t *testing.T, app http.Handler) (statuses []int) {
 func TestAFailingHandlerInGoFrameworks(t *testing.T) {
 	t.Parallel()
 	protect, err := idempotency.New(newTenant(t).Client, idempotency.Config{Scope: "pay", Principal: ann})
-	must(t, err)
+	assert.Must(t, err)
 	for name, app := range goFrameworks {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -181,11 +182,11 @@ func TestFlushWaitsForEcho(t *testing.T) {
 	runs := 0
 	for range 2 {
 		protect, err := idempotency.New(c, idempotency.Config{Scope: "pay", Principal: ann})
-		must(t, err)
+		assert.Must(t, err)
 		r := httptest.NewRequest(http.MethodPost, "/", nil)
 		r.Header.Set("Idempotency-Key", "k")
 		goFrameworks["Echo, only wrapped"](protect, func() error { runs++; return nil }).ServeHTTP(httptest.NewRecorder(), r)
-		must(t, c.Flush(t.Context()))
+		assert.Must(t, c.Flush(t.Context()))
 		clock.Advance(time.Hour)
 	}
 	if runs != 1 {

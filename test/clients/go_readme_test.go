@@ -16,6 +16,7 @@ import (
 	syllecta "github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/client/idempotency"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
@@ -24,7 +25,7 @@ func TestGoREADMEShowsTestedCode(t *testing.T) {
 	t.Parallel()
 	read := func(path string) string {
 		text, err := os.ReadFile(path)
-		must(t, err)
+		assert.Must(t, err)
 		return strings.ReplaceAll(string(text), "\t", "")
 	}
 	tested := read("go_readme_test.go") + read("mounts/mounts.go") + read("gocron_test.go") + read("recipes/stripe.go")
@@ -71,14 +72,14 @@ func TestGoREADME(t *testing.T) {
 	t.Setenv("SYLLECTA_API_KEY", newTenant(t).apiKey)
 	ctx := t.Context()
 	c, err := syllecta.New()
-	must(t, err)
+	assert.Must(t, err)
 
 	order := struct{ ID string }{"order-2001"}
 	book := func(_ context.Context, _ any, fence uint64) (Receipt, error) { return Receipt{fence}, nil }
 	ship := func(t *testing.T, c *syllecta.Client) Receipt {
 		receipt, err := syllecta.Once(ctx, c, "ship-order", order.ID,
 			func(ctx context.Context, l *syllecta.Lock) (Receipt, error) { return book(ctx, order, l.Fence()) })
-		must(t, err)
+		assert.Must(t, err)
 		return receipt
 	}
 	t.Run("shipment", func(t *testing.T) {
@@ -88,7 +89,7 @@ func TestGoREADME(t *testing.T) {
 				return carrier.Book(ctx, order.ID)
 			}
 			trackingNumber, err := syllecta.Once(ctx, c, "book-shipment", order.ID, bookShipment)
-			must(t, err)
+			assert.Must(t, err)
 			if trackingNumber != "track-1" {
 				t.Errorf("got %q, want the first booking", trackingNumber)
 			}
@@ -181,7 +182,7 @@ func TestGoREADME(t *testing.T) {
 			TTL:             30 * 24 * time.Hour,
 			ReleaseStatuses: []int{}, // no failure proves that nothing was charged
 		})
-		must(t, err)
+		assert.Must(t, err)
 		mux.Handle("POST /payments", protect(createPayment))
 		server := httptest.NewServer(mux)
 		defer server.Close()

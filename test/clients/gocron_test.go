@@ -11,6 +11,7 @@ import (
 	"github.com/jonboulle/clockwork"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const schedulerCount = 5
@@ -36,10 +37,10 @@ func startSchedulers(t *testing.T, c *syllecta.Client, atLeast time.Duration) *s
 		all.clocks = append(all.clocks, clock)
 		s, err := gocron.NewScheduler(gocron.WithClock(clock),
 			gocron.WithDistributedLocker(syllecta.Locker[gocron.Lock]{Client: c, Scope: "cron", AtLeast: atLeast}))
-		must(t, err)
+		assert.Must(t, err)
 		_, err = s.NewJob(gocron.DurationJob(24*time.Hour), job, gocron.WithName("report"),
 			gocron.WithEventListeners(gocron.AfterLockError(func(_ uuid.UUID, _ string, err error) { all.outcomes <- err })))
-		must(t, err)
+		assert.Must(t, err)
 		s.Start()
 		t.Cleanup(func() { s.Shutdown() })
 	}
@@ -52,7 +53,7 @@ func (s *schedulers) tick(t *testing.T, clocks []*clockwork.FakeClock, wantRuns 
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	for _, clock := range clocks {
-		must(t, clock.BlockUntilContext(ctx, 1))
+		assert.Must(t, clock.BlockUntilContext(ctx, 1))
 		clock.Advance(24 * time.Hour)
 	}
 	runs := 0

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -29,7 +30,7 @@ func inHTTPGuide(t *testing.T, pattern string) string {
 func followerOf(t *testing.T, c *testcluster.Cluster) string {
 	t.Helper()
 	leader, _, err := c.Leader()
-	must(t, err)
+	assert.Must(t, err)
 	servers := strings.Split(c.Servers, ",")
 	return servers[(leader+1)%len(servers)]
 }
@@ -37,7 +38,7 @@ func followerOf(t *testing.T, c *testcluster.Cluster) string {
 // readerAtFollower returns a reader who knows only a follower, and the API key of a new tenant.
 func readerAtFollower(t *testing.T, c *testcluster.Cluster) *reader {
 	_, _, apiKey, err := c.NewTenant(t.Context(), types.NewTenant{})
-	must(t, err)
+	assert.Must(t, err)
 	env := append(os.Environ(), "no_proxy=127.0.0.1", "SYLLECTA_SERVER="+followerOf(t, c), "SYLLECTA_API_KEY="+apiKey)
 	return &reader{dir: t.TempDir(), env: env}
 }
@@ -68,7 +69,7 @@ func TestClaimSamplesAtFollower(t *testing.T) {
 			Samples []struct{ Lang, Source string } `json:"x-codeSamples"`
 		}
 	}
-	must(t, json.Unmarshal([]byte(printed("../../api/openapi.json")), &document))
+	assert.Must(t, json.Unmarshal([]byte(printed("../../api/openapi.json")), &document))
 	sources := map[string]string{}
 	for _, sample := range document.Paths["/v1/record"]["post"].Samples {
 		sources[sample.Lang] = sample.Source
@@ -86,7 +87,7 @@ func TestClaimSamplesAtFollower(t *testing.T) {
 				t.Fatalf("%v: %s", err, out)
 			}
 			locks, err := tn.Locks(t.Context(), types.LockQuery{State: "locked"})
-			must(t, err)
+			assert.Must(t, err)
 			if len(locks.Records) != 1 {
 				t.Errorf("the sample took %d locks, want 1: %s", len(locks.Records), out)
 			}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -78,7 +79,7 @@ func TestRedirectOptions(t *testing.T) {
 	var forwarding testcluster.Cluster
 	dir := t.TempDir()
 	t.Cleanup(forwarding.Stop)
-	must(t, forwarding.Start(*binary, dir, func(string) []string { return flags }))
+	assert.Must(t, forwarding.Start(*binary, dir, func(string) []string { return flags }))
 
 	for name, code := range stockClients {
 		t.Run(name, func(t *testing.T) {

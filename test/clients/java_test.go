@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -50,7 +51,7 @@ func TestJavaOnce(t *testing.T) {
 		endless := book(t, "lost", "3600")
 		wantLine(t, endless, "booking lost")
 		_, err := tn.DeleteRecord(t.Context(), types.RecordName{Scope: "book-shipment", Key: "lost"})
-		must(t, err)
+		assert.Must(t, err)
 		// The JVM exits, and so closes its output, only when the work's thread has ended.
 		if line := receive(t, "the end of the program", endless.lines); line != "" {
 			t.Errorf("got %q, want no result", line)

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -88,7 +89,7 @@ func runNodeSuite(t *testing.T, file string, env []string) {
 	cmd.Env = append(cmd.Env, env...)
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
-	must(t, err)
+	assert.Must(t, err)
 }
 
 // startTLSProxy puts HTTPS in front of the cluster, and returns the variables TLS_SERVER and TLS_CA_FILE.
@@ -111,7 +112,7 @@ func startTLSProxy(t *testing.T) []string {
 	proxy.StartTLS()
 	t.Cleanup(proxy.Close)
 	file := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw}), 0o600))
+	assert.Must(t, os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: proxy.Certificate().Raw}), 0o600))
 	return []string{"TLS_SERVER=" + proxy.URL, "TLS_CA_FILE=" + file}
 }
 

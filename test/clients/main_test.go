@@ -10,6 +10,7 @@ import (
 	"time"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -104,7 +105,7 @@ func runTests(m *testing.M) error {
 func TestOneSkipForEachMissingLanguage(t *testing.T) {
 	t.Parallel()
 	self, err := os.Executable()
-	must(t, err)
+	assert.Must(t, err)
 	for required, want := range map[string]string{"": "--- SKIP", "1": testcluster.RequireTools + " is set"} {
 		cmd := exec.Command(self, "-binary", *binary, "-test.v", "-test.run=Python|TypeScript|OnceUnderLeaderKills/(python|typescript)")
 		cmd.Dir = t.TempDir() // where nothing is installed
@@ -126,11 +127,4 @@ func receive[T any](t *testing.T, what string, from <-chan T) (value T) {
 		t.Fatalf("waited %s in vain for %s", patience, what)
 	}
 	return value
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

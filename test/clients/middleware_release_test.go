@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -17,9 +18,9 @@ func TestMiddlewareBesideTheRelease(t *testing.T) {
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		testcluster.Missing(t, "%v", err)
 	}
-	must(t, err)
+	assert.Must(t, err)
 	main, err := filepath.Abs("testdata/released_server.go")
-	must(t, err)
+	assert.Must(t, err)
 	program := filepath.Join(t.TempDir(), "server")
 	if out, err := exec.Command("go", "build", "-C", source, "-buildvcs=false", "-o", program, main).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // httpCase is a case of middleware.json.
@@ -38,10 +39,10 @@ type httpCase struct {
 
 func httpCases(t *testing.T) (cases []httpCase) {
 	text, err := os.ReadFile("middleware.json")
-	must(t, err)
+	assert.Must(t, err)
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields()
-	must(t, d.Decode(&cases))
+	assert.Must(t, d.Decode(&cases))
 	return cases
 }
 
@@ -103,7 +104,7 @@ func (c httpCase) run(t *testing.T, tn tenant, server string, readers map[string
 			eventually(t, "the lock ends", func() bool { return !tn.listed(t, "locked")[x.recordKey] })
 		default:
 			status, err := strconv.Atoi(step.Want)
-			must(t, err)
+			assert.Must(t, err)
 			send(server).finish(t).wantProblem(t, status)
 		}
 	}
@@ -114,12 +115,12 @@ func (c httpCase) checkRecord(t *testing.T, tn tenant, x *exchange) {
 		tn.waitForState(t, httpScope, x.recordKey, "completed")
 	}
 	found, err := tn.Record(t.Context(), types.RecordQuery{Scope: httpScope, Key: x.recordKey})
-	must(t, err)
+	assert.Must(t, err)
 	if found.Record == nil || found.Record.Fingerprint != x.fingerprint {
 		t.Fatalf("the record is %+v, want it completed with the fingerprint %s", found, x.fingerprint)
 	}
 	var headers map[string]string
-	must(t, json.Unmarshal(found.Record.Headers, &headers))
+	assert.Must(t, json.Unmarshal(found.Record.Headers, &headers))
 	if c.Saved != "any" && headers["syllecta-body"] != c.Saved {
 		t.Errorf("the body is saved as %q, want %s", headers["syllecta-body"], c.Saved)
 	}
@@ -137,8 +138,8 @@ func checkFingerprints(t *testing.T, tn tenant, server string) {
 		BodyBase64                                    []byte
 	}
 	text, err := os.ReadFile("fingerprints.json")
-	must(t, err)
-	must(t, json.Unmarshal(text, &vectors))
+	assert.Must(t, err)
+	assert.Must(t, json.Unmarshal(text, &vectors))
 	for _, v := range vectors {
 		if v.ContentType == "" { // some WSGI servers invent one
 			continue
@@ -147,7 +148,7 @@ func checkFingerprints(t *testing.T, tn tenant, server string) {
 		x := begin(t, server+v.Path, r, created).finish(t)
 		x.wantRun(t)
 		var headers map[string]string
-		must(t, json.Unmarshal(tn.waitForState(t, httpScope, x.recordKey, "completed").Record.Headers, &headers))
+		assert.Must(t, json.Unmarshal(tn.waitForState(t, httpScope, x.recordKey, "completed").Record.Headers, &headers))
 		if got := headers["syllecta-request"]; got != v.Whole {
 			t.Errorf("%s: syllecta-request is %q, want %s", v.Name, got, v.Whole)
 		}
@@ -223,7 +224,7 @@ func TestMiddleware(t *testing.T) {
 			send := func(server, path string) *exchange { return begin(t, server+path, httpRequest{User: path}, created) }
 			send(pair[1], "/plain").hold(t)
 			short, most := send(pair[1], "/short").hold(t), send(pair[1], "/most").hold(t)
-			must(t, second.Kill())
+			assert.Must(t, second.Kill())
 			send(pair[0], "/plain").finish(t).wantConflict(t, "in_progress")
 
 			tn.waitForState(t, httpScope, short.recordKey, "lapsed")
@@ -232,7 +233,7 @@ func TestMiddleware(t *testing.T) {
 			tn.waitForState(t, httpScope, most.recordKey, "lapsed")
 			send(pair[0], "/most").finish(t).wantConflict(t, "outcome_unknown")
 			_, err := tn.DeleteRecord(t.Context(), types.RecordName{Scope: httpScope, Key: most.recordKey})
-			must(t, err)
+			assert.Must(t, err)
 			send(pair[0], "/most").finish(t).wantRun(t)
 		})
 		t.Run("the limit is used up", func(t *testing.T) {
@@ -245,7 +246,7 @@ func TestMiddleware(t *testing.T) {
 
 			// A wrong API key is no outage: it would turn the protection off for good.
 			_, err := cluster.Admin.ForTenant(limited.slug).RevokeKey(t.Context(), limited.keyID)
-			must(t, err)
+			assert.Must(t, err)
 			begin(t, url+"/open", httpRequest{}, created).finish(t).wantServerError(t)
 		})
 	})

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/faults"
 )
 
@@ -38,7 +39,7 @@ func TestOneNameServerDown(t *testing.T) {
 
 	nodes := nameTheNodes(t)
 	leader, _, err := cluster.Leader()
-	must(t, err)
+	assert.Must(t, err)
 	leaderLast := slices.Concat(nodes[leader+1:], nodes[:leader+1])
 	inNode := func(options string) []string {
 		return []string{"env", "-C", "js", "node", "--input-type=module", "-e", fmt.Sprintf(typeScriptJob, options)}
@@ -59,7 +60,7 @@ func TestOneNameServerDown(t *testing.T) {
 			cmd.Stdout = &output
 			cmd.Stderr = &output
 			began := time.Now()
-			must(t, dns.Do(cmd.Start))
+			assert.Must(t, dns.Do(cmd.Start))
 			jobs.Go(func() {
 				if err := cmd.Wait(); err != nil || output.String() != "the work ran\n" {
 					t.Errorf("%s at %s: got %v and %q, want only the result", client, route, err, &output)

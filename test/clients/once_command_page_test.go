@@ -14,6 +14,7 @@ import (
 	"time"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -35,7 +36,7 @@ type scriptDir struct {
 
 func newScriptDir(t *testing.T, tn tenant) scriptDir {
 	d := scriptDir{tn, t.TempDir()}
-	must(t, os.Symlink(*binary, d.file("syllecta")))
+	assert.Must(t, os.Symlink(*binary, d.file("syllecta")))
 	return d
 }
 
@@ -45,7 +46,7 @@ func (d scriptDir) file(name string) string { return filepath.Join(d.path, name)
 // running the script would fail with "text file busy".
 func (d scriptDir) addScript(t *testing.T, name, code string) {
 	t.Helper()
-	must(t, exec.Command("sh", "-c", `printf %s "$1" > "$0" && chmod +x "$0"`, d.file(name), code).Run())
+	assert.Must(t, exec.Command("sh", "-c", `printf %s "$1" > "$0" && chmod +x "$0"`, d.file(name), code).Run())
 }
 
 func (d scriptDir) shell(t *testing.T, line string, env ...string) *exec.Cmd {
@@ -61,7 +62,7 @@ func wantExit(t *testing.T, cmd *exec.Cmd, want int) string {
 	t.Helper()
 	output, err := cmd.CombinedOutput()
 	if _, exited := errors.AsType[*exec.ExitError](err); !exited {
-		must(t, err)
+		assert.Must(t, err)
 	}
 	if got := cmd.ProcessState.ExitCode(); got != want {
 		t.Fatalf("exit code: got %d, want %d; output:\n%s", got, want, output)
@@ -158,7 +159,7 @@ func TestAskBankScriptWithOnce(t *testing.T) {
 	bank := startRentBank(t, http.NotFound)
 
 	_, err := tn.Claim(t.Context(), "pay-rent", "2026-12", syllecta.Lease(time.Second))
-	must(t, err)
+	assert.Must(t, err)
 	if output := wantExit(t, d.shell(t, command, bank), 125); !strings.Contains(output, "too early to tell") {
 		t.Errorf("output within the search lag: got %q, want the script's reason", output)
 	}
@@ -195,17 +196,17 @@ func TestSlowCronJobDoesNotOverlap(t *testing.T) {
 
 	slow := d.shell(t, tick)
 	input, err := slow.StdinPipe()
-	must(t, err)
+	assert.Must(t, err)
 	defer input.Close()
-	must(t, slow.Start())
+	assert.Must(t, slow.Start())
 	eventually(t, "the first run starts", func() bool { return runs() == 1 })
 
 	time.Sleep(ttl + time.Second) // the short TTL must not end the lock of a run that takes longer
 	wantExit(t, d.shell(t, tick), 75)
 	wantRuns("after a tick during the slow run", 1)
 
-	must(t, input.Close())
-	must(t, slow.Wait())
+	assert.Must(t, input.Close())
+	assert.Must(t, slow.Wait())
 	wantExit(t, d.shell(t, tick), 0)
 	wantRuns("after a tick within the TTL", 1)
 

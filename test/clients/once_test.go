@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const (
@@ -186,7 +187,7 @@ func TestKilledClient(t *testing.T) {
 				ran++
 			}
 		}
-		must(t, victim.Kill())
+		assert.Must(t, victim.Kill())
 		eventually(t, "all leases expire", func() bool { return len(tn.listed(t, "locked")) == 0 })
 		lapsed := tn.listed(t, "lapsed")
 		if len(lapsed) == 0 {
@@ -214,7 +215,7 @@ func (tn tenant) listed(t *testing.T, state string) map[string]bool {
 	found := map[string]bool{}
 	for query := (types.LockQuery{State: state}); ; {
 		page, err := tn.Locks(t.Context(), query)
-		must(t, err)
+		assert.Must(t, err)
 		for _, l := range page.Records {
 			found[l.Key] = true
 		}
@@ -232,7 +233,7 @@ func TestStoppedClientCannotOverwrite(t *testing.T) {
 		sleeper, heir := tn.start(t, l.worker...), tn.start(t, l.worker...)
 		sleeper.call(onceCall{Key: "k", LeaseMs: 2 * shortLeaseMs, Work: "outlive", Value: "sleeper"})
 		old := sleeper.expect(t, "ran")
-		must(t, sleeper.Signal(syscall.SIGSTOP))
+		assert.Must(t, sleeper.Signal(syscall.SIGSTOP))
 
 		heir.call(onceCall{Key: "k", Value: "heir"})
 		if e := heir.expect(t, "ran"); e.Fence <= old.Fence {
@@ -240,7 +241,7 @@ func TestStoppedClientCannotOverwrite(t *testing.T) {
 		}
 		heir.expectValue(t, "heir")
 
-		must(t, sleeper.Signal(syscall.SIGCONT))
+		assert.Must(t, sleeper.Signal(syscall.SIGCONT))
 		sleeper.expectError(t, "lock_lost")
 		sleeper.call(onceCall{Key: "k"})
 		sleeper.expectValue(t, "heir")

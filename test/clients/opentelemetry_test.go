@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/sdk/trace/tracetest"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/clients/pages/telemetry"
 )
@@ -29,7 +30,7 @@ func TestOpenTelemetryRecipe(t *testing.T) {
 	reader := sdkmetric.NewManualReader()
 	otel.SetMeterProvider(sdkmetric.NewMeterProvider(sdkmetric.WithReader(reader)))
 	c, err := telemetry.NewObservedClient()
-	must(t, err)
+	assert.Must(t, err)
 
 	ctx, request := otel.Tracer("shop").Start(t.Context(), "request")
 	for _, failure := range []error{errors.New("declined"), nil, nil} {
@@ -54,7 +55,7 @@ func TestOpenTelemetryRecipe(t *testing.T) {
 	}
 
 	var collected metricdata.ResourceMetrics
-	must(t, reader.Collect(ctx, &collected))
+	assert.Must(t, reader.Collect(ctx, &collected))
 	counts := map[string]int64{}
 	for _, point := range collected.ScopeMetrics[0].Metrics[0].Data.(metricdata.Sum[int64]).DataPoints {
 		outcome, _ := point.Attributes.Value("syllecta.outcome")

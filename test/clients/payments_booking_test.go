@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestChargedOrdersEndUpPaid checks rule 11 of docs/CLIENTS.md with the code of the pages.
@@ -144,7 +145,7 @@ type lockState struct {
 func (c *customer) lockState() lockState {
 	c.t.Helper()
 	record, err := c.Record(c.t.Context(), types.RecordQuery{Scope: "charge-order", Key: c.order})
-	must(c.t, err)
+	assert.Must(c.t, err)
 	return lockState{record.State, record.Fence}
 }
 

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // payers run the examples through Stripe's SDKs. doc.go has their protocol.
@@ -233,7 +235,7 @@ func (c *customer) interruptClick(ctx context.Context, p payer, kind string, int
 func (c *customer) clickAndKillPayer(kind string) {
 	c.t.Helper()
 	doomed := c.startPayer(c.t)
-	c.interruptClick(c.t.Context(), doomed, kind, func() { must(c.t, doomed.Kill()) })
+	c.interruptClick(c.t.Context(), doomed, kind, func() { assert.Must(c.t, doomed.Kill()) })
 }
 
 func (c *customer) clickAndCloseTab(kind string) {

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var onlyIntent = []string{oneIntent}
@@ -149,7 +150,7 @@ var intentCases = []paymentCase{
 	{"a webhook after the record has expired", onlyIntent, func(c *customer) {
 		c.click("visa", paid)
 		_, err := c.DeleteRecord(c.t.Context(), types.RecordName{Scope: "fulfill-order", Key: c.order})
-		must(c.t, err)
+		assert.Must(c.t, err)
 		c.finish(paid)
 	}},
 	{"a kill during fulfillment", onlyIntent, func(c *customer) {
@@ -157,7 +158,7 @@ var intentCases = []paymentCase{
 		survivor := c.payer
 		c.payer = doomed
 		resume := c.holdAt(&c.backend.gates, "fulfilled", c.request(c.card("visa")))
-		must(c.t, doomed.Kill())
+		assert.Must(c.t, doomed.Kill())
 		c.payer = survivor
 		c.keepClicking()
 		resume("no response")

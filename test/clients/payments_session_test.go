@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var onlySession = []string{oneSession}
@@ -94,7 +95,7 @@ var sessionCases = []paymentCase{
 		c.submit(c.openTab("visa"), true)
 		c.finish(paid)
 		_, err := c.DeleteRecord(c.t.Context(), types.RecordName{Scope: "fulfill-order", Key: c.order})
-		must(c.t, err)
+		assert.Must(c.t, err)
 		c.finish(paid)
 	}},
 }

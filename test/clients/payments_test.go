@@ -9,6 +9,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -254,7 +255,7 @@ func TestPaymentRecipeOf090IsUnchanged(t *testing.T) {
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		testcluster.Missing(t, "%v", err)
 	}
-	must(t, err)
+	assert.Must(t, err)
 	page := mdtest.Read(t, release+"/docs/PAYMENTS.md")
 	copies := mdtest.Read(t, "test/clients/testdata/payments_4d10f16.md")
 	_, inGo, _ := strings.Cut(string(orExit(os.ReadFile("pages/bankkeys/pay.go"))), "\n)\n\n")

@@ -8,6 +8,8 @@ import (
 	"os/exec"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // command returns a command that acts for the tenant, and is killed when the test ends.
@@ -32,10 +34,10 @@ func (tn tenant) start(t *testing.T, line ...string) *program {
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	stdin, err := cmd.StdinPipe()
-	must(t, err)
+	assert.Must(t, err)
 	stdout, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	assert.Must(t, err)
+	assert.Must(t, cmd.Start())
 	p := &program{cmd.Process, stdin, make(chan string)}
 	go func() {
 		defer close(p.lines)

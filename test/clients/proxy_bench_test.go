@@ -14,6 +14,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var measure = flag.Bool("measure", false, "run TestProxyCost")
@@ -82,7 +84,7 @@ func TestProxyCost(t *testing.T) {
 			}
 			callers.Wait()
 			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", process.PID()))
-			must(t, err)
+			assert.Must(t, err)
 			mb := func(field string) float64 {
 				_, value, _ := strings.Cut(string(status), field)
 				var kib float64

@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -26,7 +27,7 @@ func (tn tenant) listening(t *testing.T, address string, line ...string) *testcl
 	t.Helper()
 	log := filepath.Join(t.TempDir(), "log")
 	p, err := testcluster.StartProcess(tn.command(t, line...), log, nil)
-	must(t, err)
+	assert.Must(t, err)
 	t.Cleanup(func() {
 		if p.Kill(); t.Failed() {
 			text, _ := os.ReadFile(log)
@@ -75,7 +76,7 @@ func TestProxyFailsOpenToAServiceWithAPrivateCA(t *testing.T) {
 	}))
 	defer node.Close()
 	ca, address := filepath.Join(t.TempDir(), "ca.pem"), testcluster.FreeAddress(t)
-	must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: service.Certificate().Raw}), 0o600))
+	assert.Must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: service.Certificate().Raw}), 0o600))
 	newTenant(t).listening(t, address, "env", "SSL_CERT_FILE="+ca, "SYLLECTA_SERVER="+node.URL, *binary, "proxy", "--listen", address,
 		"--upstream", service.URL, "--scope", "orders", "--principal-header", "X-User", "--fail-open")
 	if status, body := placeOrder(browser, address, "open"); status != 200 || body != "open" {
@@ -103,7 +104,7 @@ func TestProxy(t *testing.T) {
 				text, _ := os.ReadFile(filepath.Join(dir, "runs"))
 				return string(text)
 			}
-			respond := func(order string) { must(t, os.WriteFile(filepath.Join(dir, order), nil, 0o600)) }
+			respond := func(order string) { assert.Must(t, os.WriteFile(filepath.Join(dir, order), nil, 0o600)) }
 
 			for _, order := range []string{"calm", "killed", "after"} {
 				var tries atomic.Int32
@@ -124,8 +125,8 @@ func TestProxy(t *testing.T) {
 				eventually(t, "the run and the retries", func() bool { return strings.Contains(runs(), order) && tries.Load() >= 63 })
 				if order == "killed" {
 					leader, _, err := cluster.Leader()
-					must(t, err)
-					must(t, cluster.Restart(leader)) // the response is saved during the election
+					assert.Must(t, err)
+					assert.Must(t, cluster.Restart(leader)) // the response is saved during the election
 				}
 				respond(order)
 				callers.Wait()
@@ -135,7 +136,7 @@ func TestProxy(t *testing.T) {
 					}
 				}
 			}
-			must(t, cluster.WaitReady())
+			assert.Must(t, cluster.WaitReady())
 
 			drained := make(chan int, 1)
 			go func() {

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const pythonClient = "../../api/client/python"
@@ -86,7 +88,7 @@ func testPythonTLS(t *testing.T) {
 	server := httptest.NewTLSServer(http.RedirectHandler("http://127.0.0.1:1/?ticket=secret", http.StatusTemporaryRedirect))
 	defer server.Close()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	assert.Must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	for file, want := range map[string]string{"": "SYLLECTA_CA_FILE", ca: "redirects to http://127.0.0.1:1, which is not allowed"} {
 		cmd := tenant{apiKey: "key"}.command(t, inPython("-c", "import syllecta; syllecta.Syllecta().claim('s', 'k')")...)
 		cmd.Env = append(cmd.Env, "SYLLECTA_SERVER="+server.URL, "SYLLECTA_CA_FILE="+file)
@@ -100,14 +102,14 @@ func testPythonTLS(t *testing.T) {
 func testPythonProxy(t *testing.T) {
 	t.Parallel()
 	node, err := url.Parse(strings.Split(cluster.Servers, ",")[0])
-	must(t, err)
+	assert.Must(t, err)
 	proxy := httputil.NewSingleHostReverseProxy(node)
 	proxy.Transport = following{}
 	proxy.ModifyResponse = func(r *http.Response) error { r.Header.Del("Content-Length"); return nil }
 	server := httptest.NewTLSServer(proxy)
 	defer server.Close()
 	ca := filepath.Join(t.TempDir(), "ca.pem")
-	must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	assert.Must(t, os.WriteFile(ca, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	for _, runner := range [][]string{
 		{"python/runtime.py", "threads", "threads"},
 		{"python/runtime.py", "gevent", "gevent"},
@@ -153,7 +155,7 @@ func testPythonCelery(t *testing.T) {
 		return seen[event]
 	}
 	await("delivered", 2)
-	must(t, syscall.Kill(int(await("ran", 1)[0].Value.(float64)), syscall.SIGKILL))
+	assert.Must(t, syscall.Kill(int(await("ran", 1)[0].Value.(float64)), syscall.SIGKILL))
 	killLeader(t)
 	t.Parallel() // other tests can run while the lease expires
 	await("delivered", 3)

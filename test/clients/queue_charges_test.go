@@ -18,6 +18,7 @@ import (
 	"github.com/hibiken/asynq"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/clients/pages/charging"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -136,7 +137,7 @@ func (q chargeQueue) check(t *testing.T) {
 			pids[receive(t, "the first charge", billing.hangingPID)] = true
 		}
 		for pid := range pids {
-			must(t, syscall.Kill(pid, q.example.signal))
+			assert.Must(t, syscall.Kill(pid, q.example.signal))
 		}
 		if !q.example.replaced {
 			start("work")

@@ -26,6 +26,7 @@ import (
 	"github.com/hibiken/asynq"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/clients/pages/shipping"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -99,7 +100,7 @@ func (e queueExample) check(t *testing.T, servers, want string) {
 	start("work")
 	producer := start("enqueue")
 	first := receive(t, "the first booking", carrier.pids)
-	must(t, syscall.Kill(first, e.signal))
+	assert.Must(t, syscall.Kill(first, e.signal))
 	if !e.replaced {
 		start("work")
 	}
@@ -148,7 +149,7 @@ func startStuckCarrier(t *testing.T) *stuckCarrier {
 func startRedis(t *testing.T, tn tenant) string {
 	address := testcluster.FreeAddress(t)
 	host, port, err := net.SplitHostPort(address)
-	must(t, err)
+	assert.Must(t, err)
 	tn.start(t, "redis-server", "--bind", host, "--port", port, "--save", "", "--dir", t.TempDir())
 	eventually(t, "Redis listens", func() bool {
 		conn, err := net.Dial("tcp", address)
@@ -163,7 +164,7 @@ func startRedis(t *testing.T, tn tenant) string {
 // startDefaultLeaseProxy returns the URL of a proxy that replaces every requested lease with the default of 60 s.
 func startDefaultLeaseProxy(t *testing.T) string {
 	node, err := url.Parse(strings.Split(cluster.Servers, ",")[0])
-	must(t, err)
+	assert.Must(t, err)
 	proxy := httputil.NewSingleHostReverseProxy(node)
 	proxy.Transport = following{}
 	proxy.ErrorLog = log.New(io.Discard, "", 0) // killed workers abandon their requests

@@ -22,6 +22,7 @@ import (
 
 	syllecta "github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/clienttest"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/clients/recipes"
 )
 
@@ -55,10 +56,10 @@ func TestRecipesAreShort(t *testing.T) {
 	t.Parallel()
 	const maxLines = 10 // without imports, comments and empty lines
 	files, err := os.ReadDir("recipes")
-	must(t, err)
+	assert.Must(t, err)
 	for _, file := range files {
 		text, err := os.ReadFile("recipes/" + file.Name())
-		must(t, err)
+		assert.Must(t, err)
 		_, code, _ := strings.Cut(string(text), "\n)\n")
 		if n := len(regexp.MustCompile(`(?m)^\t*[^\s/]`).FindAllString(code, -1)); n == 0 || n > maxLines {
 			t.Errorf("%s has %d lines of code, want 1 to %d", file.Name(), n, maxLines)
@@ -143,7 +144,7 @@ func TestWatermillRecipeOutwaitsADeadConsumer(t *testing.T) {
 	seen := recipes.SeenMessages{Client: fake.Client}
 	fake.Crash(clienttest.BeforeSave, func() { seen.IsDuplicate(t.Context(), "message") })
 	duplicate, err := seen.IsDuplicate(t.Context(), "message")
-	must(t, err)
+	assert.Must(t, err)
 	if duplicate {
 		t.Error("the redelivery was dropped")
 	}

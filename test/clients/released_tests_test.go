@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -53,11 +54,11 @@ func runReleasedTests(t *testing.T, r testcluster.Release, list string) {
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		testcluster.Missing(t, "%v", err)
 	}
-	must(t, err)
+	assert.Must(t, err)
 	var wrong []wrongExpectation
 	d := json.NewDecoder(bytes.NewReader(orExit(os.ReadFile(list))))
 	d.DisallowUnknownFields()
-	must(t, d.Decode(&wrong))
+	assert.Must(t, d.Decode(&wrong))
 	listed, waiting := map[string][]string{}, map[string][]string{}
 	for _, w := range wrong {
 		for name, tests := range w.Tests {
@@ -135,7 +136,7 @@ func releasedGoTests(t *testing.T, release string, waiting []string) func() []ve
 		packages[filepath.Base(filepath.Dir(file))] = filepath.Join(root, filepath.Dir(file))
 	}
 	overlay := filepath.Join(binaries, "overlay.json")
-	must(t, os.WriteFile(overlay, orExit(json.Marshal(map[string]any{"Replace": replace})), 0o600))
+	assert.Must(t, os.WriteFile(overlay, orExit(json.Marshal(map[string]any{"Replace": replace})), 0o600))
 	build := exec.Command("go", "test", "-C", root, "-overlay", overlay, "-vet=off", "-ldflags=-s -w", "-c", "-o", binaries+"/", "./api/client/...")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("building the release's tests: %v\n%s", err, out)
@@ -173,7 +174,7 @@ func releasedGoTests(t *testing.T, release string, waiting []string) func() []ve
 
 // goTestFiles returns the paths of the Go client's tests, relative to the root of a checkout.
 func goTestFiles(t *testing.T, root string) (files []string) {
-	must(t, fs.WalkDir(os.DirFS(root), "api/client", func(path string, d fs.DirEntry, err error) error {
+	assert.Must(t, fs.WalkDir(os.DirFS(root), "api/client", func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Name() == "node_modules" {
 			return fs.SkipDir
 		}
@@ -188,7 +189,7 @@ func goTestFiles(t *testing.T, root string) (files []string) {
 // copyTests copies test/clients of the release. Other tests install and build in that directory, and their files are left out.
 func copyTests(t *testing.T, release, to string) {
 	from := os.DirFS(filepath.Join(release, "test/clients"))
-	must(t, fs.WalkDir(from, ".", func(path string, d fs.DirEntry, err error) error {
+	assert.Must(t, fs.WalkDir(from, ".", func(path string, d fs.DirEntry, err error) error {
 		switch {
 		case err != nil:
 			return err
@@ -209,7 +210,7 @@ func copyTests(t *testing.T, release, to string) {
 
 // linkManual gives the tests the release's manual, because they run the recipes on its pages.
 func linkManual(t *testing.T, release, root string) {
-	must(t, os.Symlink(filepath.Join(release, "docs"), filepath.Join(root, "docs")))
+	assert.Must(t, os.Symlink(filepath.Join(release, "docs"), filepath.Join(root, "docs")))
 }
 
 // releasedTypeScriptTests also checks the release's recipes and the examples of its README against today's types.
@@ -218,18 +219,18 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 	tests, client := filepath.Join(root, "test/clients"), filepath.Join(root, "api/client/js")
 	copyTests(t, release, tests)
 	linkManual(t, release, root)
-	must(t, os.CopyFS(filepath.Join(client, "src"), os.DirFS("../../api/client/js/src")))
-	must(t, os.CopyFS(filepath.Join(client, "recipes"), os.DirFS(filepath.Join(release, "api/client/js/recipes"))))
-	must(t, os.Symlink(filepath.Join(release, "api/client/js/README.md"), filepath.Join(client, "README.md")))
-	must(t, os.Symlink(filepath.Join(release, "LICENSE"), filepath.Join(root, "LICENSE")))
-	must(t, os.Symlink(orExit(filepath.Abs("../../cmd")), filepath.Join(root, "cmd"))) // a test compares the versions of client and binary
+	assert.Must(t, os.CopyFS(filepath.Join(client, "src"), os.DirFS("../../api/client/js/src")))
+	assert.Must(t, os.CopyFS(filepath.Join(client, "recipes"), os.DirFS(filepath.Join(release, "api/client/js/recipes"))))
+	assert.Must(t, os.Symlink(filepath.Join(release, "api/client/js/README.md"), filepath.Join(client, "README.md")))
+	assert.Must(t, os.Symlink(filepath.Join(release, "LICENSE"), filepath.Join(root, "LICENSE")))
+	assert.Must(t, os.Symlink(orExit(filepath.Abs("../../cmd")), filepath.Join(root, "cmd"))) // a test compares the versions of client and binary
 	for _, name := range []string{"LICENSE", "build.js", "package.json", "tsconfig.json", "tsconfig.cjs.json"} {
-		must(t, os.WriteFile(filepath.Join(client, name), orExit(os.ReadFile("../../api/client/js/"+name)), 0o600))
+		assert.Must(t, os.WriteFile(filepath.Join(client, name), orExit(os.ReadFile("../../api/client/js/"+name)), 0o600))
 	}
-	must(t, os.Mkdir(filepath.Join(tests, "js/node_modules"), 0o700))
+	assert.Must(t, os.Mkdir(filepath.Join(tests, "js/node_modules"), 0o700))
 	for _, e := range orExit(os.ReadDir("js/node_modules")) {
 		if path := "js/node_modules/" + e.Name(); e.Name() != "syllecta" { // build.js puts the client there
-			must(t, os.Symlink(orExit(filepath.Abs(path)), filepath.Join(tests, path)))
+			assert.Must(t, os.Symlink(orExit(filepath.Abs(path)), filepath.Join(tests, path)))
 		}
 	}
 	var suites []string
@@ -239,7 +240,7 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 			call := fmt.Sprintf("test(%q,", name[strings.LastIndex(name, "/")+1:])
 			source = strings.ReplaceAll(source, call, fmt.Sprintf("%s { timeout: %d },", call, waitingSeconds*1000))
 		}
-		must(t, os.WriteFile(file, []byte(source), 0o600))
+		assert.Must(t, os.WriteFile(file, []byte(source), 0o600))
 		if suite := strings.TrimSuffix(filepath.Base(file), ".test.ts"); suite != "package" && suite != "runtimes" { // they install packages
 			suites = append(suites, suite)
 		}
@@ -272,12 +273,12 @@ func releasedPythonTests(t *testing.T, release string, waiting []string) func() 
 	copyTests(t, release, tests)
 	linkManual(t, release, root)
 	client := filepath.Join(tests, pythonClient)
-	must(t, os.CopyFS(filepath.Join(client, "syllecta"), os.DirFS(pythonClient+"/syllecta")))
-	must(t, os.Symlink(orExit(filepath.Abs(pythonClient+"/pyproject.toml")), filepath.Join(client, "pyproject.toml")))
+	assert.Must(t, os.CopyFS(filepath.Join(client, "syllecta"), os.DirFS(pythonClient+"/syllecta")))
+	assert.Must(t, os.Symlink(orExit(filepath.Abs(pythonClient+"/pyproject.toml")), filepath.Join(client, "pyproject.toml")))
 	for _, name := range []string{"README.md", "recipes"} {
-		must(t, os.Symlink(filepath.Join(release, "api/client/python", name), filepath.Join(client, name)))
+		assert.Must(t, os.Symlink(filepath.Join(release, "api/client/python", name), filepath.Join(client, name)))
 	}
-	must(t, os.Symlink(orExit(filepath.Abs("python/.venv")), filepath.Join(tests, "python/.venv")))
+	assert.Must(t, os.Symlink(orExit(filepath.Abs("python/.venv")), filepath.Join(tests, "python/.venv")))
 	runner := orExit(filepath.Abs("testdata/verdicts.py"))
 	return func() []verdict {
 		return runSuites(t, pythonSuites(tests), func(suite string) *exec.Cmd {

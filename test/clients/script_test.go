@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const (
@@ -86,7 +88,7 @@ func begin(t *testing.T, url string, r httpRequest, s script) *exchange {
 	t.Cleanup(director.Close)
 
 	req, err := http.NewRequestWithContext(t.Context(), cmp.Or(r.Method, "POST"), url+r.Suffix, strings.NewReader(body))
-	must(t, err)
+	assert.Must(t, err)
 	if r.Keys == nil {
 		r.Keys = []string{strings.Repeat("k", max(1, r.KeyBytes))}
 	}
@@ -128,7 +130,7 @@ func (x *exchange) hold(t *testing.T) *exchange {
 func (x *exchange) finish(t *testing.T) *exchange {
 	t.Helper()
 	close(x.proceed)
-	must(t, receive(t, "the response", x.done))
+	assert.Must(t, receive(t, "the response", x.done))
 	return x
 }
 
@@ -194,7 +196,7 @@ func (x *exchange) wantConflict(t *testing.T, code string) {
 	t.Helper()
 	x.wantProblem(t, 409)
 	var p struct{ Code string }
-	must(t, json.Unmarshal(x.body, &p))
+	assert.Must(t, json.Unmarshal(x.body, &p))
 	if p.Code != code {
 		t.Fatalf("got %s\nwant the code %s", x, code)
 	}

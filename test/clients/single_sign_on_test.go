@@ -23,6 +23,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -64,7 +65,7 @@ func TestSingleSignOnBehindProxy(t *testing.T) {
 			key, err := cluster.Admin.ForTenant(tn.slug).CreateKey(t.Context(), types.NewKey{
 				Scopes: []string{"admin:tenant", "records:read", "events:read", "usage:read", "webhooks:read"},
 			})
-			must(t, err)
+			assert.Must(t, err)
 			upstream := testcluster.FreeAddress(t)
 			cmd := tn.command(t, append([]string{service, "--listen", upstream}, tt.flags...)...)
 			cmd.Env = append(cmd.Env, "SYLLECTA_API_KEY="+key.Secret, "PROXY_SECRET="+signOnSecret)
@@ -77,7 +78,7 @@ func TestSingleSignOnBehindProxy(t *testing.T) {
 			signInAt(t, proxy, http.Header{"Authorization": {forged}, "X-Forwarded-User": {"boss@example.com"}})
 
 			list, err := cluster.Admin.SignInLinks(t.Context(), types.SignInLinkQuery{Tenant: tn.slug})
-			must(t, err)
+			assert.Must(t, err)
 			var names []string
 			for _, link := range list.Links {
 				names = append(names, link.Name)
@@ -102,13 +103,13 @@ func signInAt(t *testing.T, proxy string, header http.Header) {
 	request := orExit(http.NewRequestWithContext(t.Context(), http.MethodGet, proxy, nil))
 	request.Header = header
 	response, err := browser.Do(request)
-	must(t, err)
+	assert.Must(t, err)
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusSeeOther {
 		t.Fatalf("signing in with %v: status = %d, want 303: %s", header, response.StatusCode, orExit(io.ReadAll(response.Body)))
 	}
 	redeemed, err := browser.PostForm(response.Header.Get("Location"), nil)
-	must(t, err)
+	assert.Must(t, err)
 	defer redeemed.Body.Close()
 	if redeemed.StatusCode >= http.StatusBadRequest {
 		t.Fatalf("redeeming the link: status = %d, want a redirect or a page", redeemed.StatusCode)
@@ -120,7 +121,7 @@ func startOAuth2Proxy(t *testing.T, provider, settings string) string {
 	issuer := startIdentityProvider(t)
 	address := testcluster.FreeAddress(t)
 	file := filepath.Join(t.TempDir(), "oauth2-proxy.cfg")
-	must(t, os.WriteFile(file, []byte(settings), 0o600))
+	assert.Must(t, os.WriteFile(file, []byte(settings), 0o600))
 	startListening(t, exec.Command("oauth2-proxy", "--config="+file, "--http-address="+address, "--provider="+provider,
 		"--client-id="+signOnClient, "--client-secret=secret", "--email-domain=example.com", "--skip-provider-button",
 		"--cookie-secret="+strings.Repeat("c", 32), "--cookie-secure=false", "--redirect-url=http://"+address+"/oauth2/callback",
@@ -134,14 +135,14 @@ func startOAuth2Proxy(t *testing.T, provider, settings string) string {
 func startListening(t *testing.T, cmd *exec.Cmd, address string) {
 	log := filepath.Join(t.TempDir(), "log")
 	p, err := testcluster.StartProcess(cmd, log, nil)
-	must(t, err)
+	assert.Must(t, err)
 	t.Cleanup(func() {
 		p.Kill()
 		if t.Failed() {
 			t.Logf("the log of %s:\n%s", cmd.Path, printed(log))
 		}
 	})
-	must(t, testcluster.Poll(func() error {
+	assert.Must(t, testcluster.Poll(func() error {
 		conn, err := net.Dial("tcp", address)
 		if err != nil {
 			return err

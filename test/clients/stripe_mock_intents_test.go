@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // confirmationLimit is the number of confirmations after which the mock cancels an intent. Stripe's limit varies.
@@ -139,7 +141,7 @@ func (m *stripeMock) wantStatuses(t *testing.T, requests []mockRequest) {
 	t.Helper()
 	for _, request := range requests {
 		response, err := http.Post(m.URL+request.path, "application/x-www-form-urlencoded", strings.NewReader(request.form))
-		must(t, err)
+		assert.Must(t, err)
 		response.Body.Close()
 		if response.StatusCode != request.want {
 			t.Errorf("%s: got the status %d, want %d", request.name, response.StatusCode, request.want)

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/clients/pages/timelimit"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -73,7 +74,7 @@ func TestTimeoutStopsWorkThatHangs(t *testing.T) {
 		}
 
 		record, err := tn.Record(t.Context(), types.RecordQuery{Scope: "render-invoice", Key: "order-1"})
-		must(t, err)
+		assert.Must(t, err)
 		if record.State != "absent" {
 			t.Errorf("record: got %s, want absent", record.State)
 		}

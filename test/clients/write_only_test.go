@@ -9,13 +9,14 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // writeOnly returns the tenant for programs whose API key has only records:write. Its own client still has all scopes.
 func (tn tenant) writeOnly(t *testing.T) tenant {
 	t.Helper()
 	key, err := tn.CreateKey(t.Context(), types.NewKey{Scopes: []string{"records:write"}})
-	must(t, err)
+	assert.Must(t, err)
 	tn.keyID, tn.apiKey = key.ID, key.Secret
 	return tn
 }
@@ -64,7 +65,7 @@ func TestAtMostOnceWithAWriteOnlyKey(t *testing.T) {
 		worker := tn.start(t, l.worker...)
 		lock := func(key string) string {
 			grant, err := tn.ClaimRecord(t.Context(), types.Claim{Scope: onceScope, Key: key, Fingerprint: "f#0123456789abcdef", LockMs: new(int64(1000))})
-			must(t, err)
+			assert.Must(t, err)
 			return grant.Token
 		}
 		token, _ := lock("slow"), lock("dead")
@@ -80,7 +81,7 @@ func TestAtMostOnceWithAWriteOnlyKey(t *testing.T) {
 				t.Errorf("the retries changed the fence from %d to %d", before.Fence, after.Fence)
 			}
 			_, err := tn.CompleteRecord(t.Context(), types.Completion{Scope: onceScope, Key: "slow", Token: token, Body: []byte(`"late"`)})
-			must(t, err)
+			assert.Must(t, err)
 			worker.call(retry)
 			worker.expectValue(t, "late")
 			worker.call(other)

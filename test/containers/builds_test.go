@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"sync"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -50,7 +51,7 @@ func (b *build) image() string  { return "localhost/syllecta:" + b.name }
 // install gives the operator the binary of a build, and the machines of Kubernetes its image.
 func (l *lab) install(b *build) {
 	l.t.Helper()
-	l.must(b.make())
+	assert.Must(l.t, b.make())
 	l.installed = b
 	l.sh(fmt.Sprintf("docker build --quiet --build-arg TARGETARCH=%s --tag %s '%s/image'", runtime.GOARCH, b.image(), b.dist()))
 	l.do("load", b.image())

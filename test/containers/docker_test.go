@@ -9,13 +9,15 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestDocker follows "Docker and Docker Compose" of the page on installing, and the comments of compose.yaml.
 func TestDocker(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 0)
-	l.must(os.Symlink(current.dist(), filepath.Join(l.home, "dist")))
+	assert.Must(l.t, os.Symlink(current.dist(), filepath.Join(l.home, "dist")))
 	page := strings.Split(strings.TrimSpace(strings.Join(commandsUnder(t, installPage, "Docker and Docker Compose"), "")), "\n")
 	if len(page) != 3 {
 		t.Fatalf("the page has the commands %q, want those to build, to run dev and to generate compose.yaml", page)
@@ -49,7 +51,7 @@ func TestDocker(t *testing.T) {
 // checkDev runs the command in a terminal, reaches the cluster through the published port, and presses Ctrl-C.
 func (l *lab) checkDev(command string) {
 	l.t.Helper()
-	l.must(os.WriteFile(filepath.Join(l.home, "dev.sh"), []byte(command), 0o600))
+	assert.Must(l.t, os.WriteFile(filepath.Join(l.home, "dev.sh"), []byte(command), 0o600))
 	l.sh(`mkfifo keyboard
 		script --quiet --flush --command 'sh dev.sh' terminal <>keyboard &>/dev/null &
 		until grep --quiet --no-messages 'Ready in' terminal; do kill -0 $!; sleep 0.2; done

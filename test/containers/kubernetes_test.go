@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -33,7 +34,7 @@ func (l *lab) customise(oldAndNew ...string) {
 	l.t.Helper()
 	example := mdtest.Read(l.t, kubernetesPage).Section("Customize the manifests").Code("yaml")
 	edited := strings.NewReplacer(oldAndNew...).Replace(example)
-	l.must(os.WriteFile(filepath.Join(l.home, "kustomization.yaml"), []byte(edited), 0o600))
+	assert.Must(l.t, os.WriteFile(filepath.Join(l.home, "kustomization.yaml"), []byte(edited), 0o600))
 }
 
 // checkCustomised fails the test unless each pod has the memory limit and the user id of that example.
@@ -128,7 +129,7 @@ func TestKubernetesSetUpAndRestore(t *testing.T) {
 	l := newLab(t, 3)
 	service := l.start(current)
 	job := mdtest.Read(t, kubernetesPage).Section("Apply a setup file").Code("yaml")
-	l.must(os.WriteFile(filepath.Join(l.home, "job.yaml"), []byte(strings.ReplaceAll(job, "YOUR/IMAGE", current.image())), 0o600))
+	assert.Must(l.t, os.WriteFile(filepath.Join(l.home, "job.yaml"), []byte(strings.ReplaceAll(job, "YOUR/IMAGE", current.image())), 0o600))
 	l.sh(`kubectl create configmap syllecta-setup --from-literal 'setup.toml=tenants = [{ slug = "billing" }]'
 		kubectl create secret generic syllecta-setup
 		kubectl wait --for=condition=Complete "$(kubectl create -f job.yaml --output name)" --timeout 4m

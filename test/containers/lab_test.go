@@ -21,6 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -79,17 +80,17 @@ func newLab(t *testing.T, machines int) *lab {
 	cmd.Stderr = &log
 	cmd.SysProcAttr = &unix.SysProcAttr{Setsid: true} // the script must outlive a kill of the tests' process group, to remove the lab
 	input, err := cmd.StdinPipe()
-	l.must(err)
+	assert.Must(l.t, err)
 	output, err := cmd.StdoutPipe()
-	l.must(err)
-	l.must(cmd.Start())
+	assert.Must(l.t, err)
+	assert.Must(l.t, cmd.Start())
 	t.Cleanup(func() {
 		input.Close()
 		if err := cmd.Wait(); err != nil {
 			t.Errorf("lab.sh: %v\n%s", err, &log)
 		}
 	})
-	l.must(current.make()) // while the lab starts
+	assert.Must(l.t, current.make()) // while the lab starts
 	line, err := bufio.NewReader(output).ReadString('\n')
 	if err != nil {
 		t.Fatalf("the lab did not open: %v", err)
@@ -114,13 +115,6 @@ func (l *lab) beforeClosing() {
 		interrupted, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 		defer stop()
 		<-interrupted.Done()
-	}
-}
-
-func (l *lab) must(err error) {
-	l.t.Helper()
-	if err != nil {
-		l.t.Fatal(err)
 	}
 }
 
@@ -151,7 +145,7 @@ func (l *lab) sh(script string) string {
 	l.t.Helper()
 	began := time.Now()
 	out, err := l.try(script)
-	l.must(err)
+	assert.Must(l.t, err)
 	l.t.Logf("%s\n%s(%.1f s)", strings.TrimSpace(script), out, time.Since(began).Seconds())
 	return out
 }

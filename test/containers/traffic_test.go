@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const (
@@ -59,7 +60,7 @@ func (l *lab) client(e endpoint, options ...client.Option) *client.Client {
 	options = append(options, client.WithServers(e.servers), client.WithAPIKey(e.apiKey))
 	options = append(options, client.WithHTTPClient(&http.Client{Transport: transport}))
 	c, err := client.New(options...)
-	l.must(err)
+	assert.Must(l.t, err)
 	return c
 }
 
@@ -139,5 +140,5 @@ func (tr *traffic) checkResults() {
 			return nil
 		})
 	}
-	tr.lab.must(retries.Wait())
+	assert.Must(tr.lab.t, retries.Wait())
 }

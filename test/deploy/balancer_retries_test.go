@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/ctxtime"
 	"github.com/syllecta/syllecta/test/internal/balancer"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -32,9 +33,9 @@ type mockedSite struct {
 func newMockedSite(t *testing.T, program string, handlers ...http.HandlerFunc) *mockedSite {
 	s := &mockedSite{site: newSite(t)}
 	pair, err := tls.LoadX509KeyPair(s.path("tls/n0-http.pem"), s.path("tls/n0-http.key"))
-	check(t, err)
+	assert.Must(t, err)
 	addresses, err := testcluster.FreeAddresses(3)
-	check(t, err)
+	assert.Must(t, err)
 	for i, handler := range handlers {
 		counting := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != "/readyz" && r.URL.Path != "/livez" {
@@ -43,7 +44,7 @@ func newMockedSite(t *testing.T, program string, handlers ...http.HandlerFunc) *
 			}
 		})
 		listener, err := net.Listen("tcp", addresses[i])
-		check(t, err)
+		assert.Must(t, err)
 		s.nodes[i] = &httptest.Server{
 			Listener: listener,
 			Config:   &http.Server{Handler: counting, ErrorLog: log.New(io.Discard, "", 0)},
@@ -102,7 +103,7 @@ func TestBalancerRetriesUnsentRequests(t *testing.T) {
 			s := newMockedSite(t, program, echo, echo, echo)
 			s.nodes[0].Close()
 			s.nodes[1].Close()
-			wantMatch(t, s.call(t, method, "/v1/record?key=a%2Fb", "body"), `^200 `+method+` /v1/record\?key=a%2Fb body$`)
+			assert.MustMatch(t, s.call(t, method, "/v1/record?key=a%2Fb", "body"), `^200 `+method+` /v1/record\?key=a%2Fb body$`)
 		}
 	})
 }
@@ -110,7 +111,7 @@ func TestBalancerRetriesUnsentRequests(t *testing.T) {
 func TestNginxRetriesReads(t *testing.T) {
 	t.Parallel()
 	s := newMockedSite(t, balancer.Nginx, hangUp, hangUp, hangUp)
-	wantMatch(t, s.call(t, "GET", "/v1/record", ""), `^502 `)
+	assert.MustMatch(t, s.call(t, "GET", "/v1/record", ""), `^502 `)
 	s.wantRequests(t, "a GET without a response", 3)
 }
 
@@ -120,15 +121,15 @@ func TestBalancerRepeatsNoRecordWrite(t *testing.T) {
 		for _, write := range []string{"POST /v1/record", "PUT /v1/record", "DELETE /v1/record?key=" + webhookPath, "POST /v1/batch"} {
 			method, path, _ := strings.Cut(write, " ")
 			s := newMockedSite(t, program, hangUp, hangUp, hangUp)
-			wantMatch(t, s.call(t, method, path, ""), `^502 `)
+			assert.MustMatch(t, s.call(t, method, path, ""), `^502 `)
 			s.wantRequests(t, write+" on a new connection", 1)
 
-			thrice(func(int) { wantMatch(t, s.call(t, "GET", "/livez", ""), `^200 `) })
+			thrice(func(int) { assert.MustMatch(t, s.call(t, "GET", "/livez", ""), `^200 `) })
 			s.send(t.Context(), method, path) // HAProxy hangs up on the client, as the node did
 			s.wantRequests(t, write+" on a reused connection", 1)
 
 			s = newMockedSite(t, program, reject, reject, reject)
-			wantMatch(t, s.call(t, method, path, ""), `^503 busy`)
+			assert.MustMatch(t, s.call(t, method, path, ""), `^503 busy`)
 			s.wantRequests(t, write+" that gets 503", 1)
 		}
 	})
@@ -170,12 +171,12 @@ func TestRejectedWebhooksLeaveNodesInService(t *testing.T) {
 		}
 		s := newMockedSite(t, program, node, node, node)
 		for range 20 {
-			wantMatch(t, s.call(t, "POST", webhookPath+"?stranger", "{}"), `^503 busy`)
+			assert.MustMatch(t, s.call(t, "POST", webhookPath+"?stranger", "{}"), `^503 busy`)
 			s.wantRequests(t, "a webhook that all nodes reject", 3)
 		}
 		for _, path := range []string{webhookPath, "/v1/record"} {
 			for range 9 {
-				wantMatch(t, s.call(t, "POST", path, "{}"), `^200 `)
+				assert.MustMatch(t, s.call(t, "POST", path, "{}"), `^200 `)
 			}
 			thrice(func(i int) {
 				if s.requests[i].Swap(0) == 0 {

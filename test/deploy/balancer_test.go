@@ -16,7 +16,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -24,6 +23,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/balancer"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -34,7 +34,7 @@ const visitorIP = "127.0.0.77"
 func contentOf(t *testing.T, path string) string {
 	t.Helper()
 	content, err := os.ReadFile(path)
-	check(t, err)
+	assert.Must(t, err)
 	return string(content)
 }
 
@@ -60,7 +60,7 @@ func (s *site) command(args ...string) *exec.Cmd {
 func newSite(t *testing.T) *site {
 	t.Helper()
 	binary, err := buildOnce()
-	check(t, err)
+	assert.Must(t, err)
 	address := testcluster.FreeAddress(t)
 	s := &site{binary: binary, dir: t.TempDir(), url: "https://" + address}
 	output(t, s.command("tls", "init", "--dir=public", "--cluster-name=public", "proxy=127.0.0.1"))
@@ -69,7 +69,7 @@ func newSite(t *testing.T) *site {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM([]byte(contentOf(t, s.path("public/ca.pem"))))
 	jar, err := cookiejar.New(nil)
-	check(t, err)
+	assert.Must(t, err)
 	s.http = &http.Client{
 		Jar:           jar,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -93,24 +93,17 @@ func (s *site) startBalancer(t *testing.T, program string, nodes []string) {
 func (s *site) call(t *testing.T, method, path, body string, headers ...string) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, s.url+path, strings.NewReader(body))
-	check(t, err)
+	assert.Must(t, err)
 	for _, line := range headers {
 		name, value, _ := strings.Cut(line, ": ")
 		req.Header.Set(name, value)
 	}
 	resp, err := s.http.Do(req)
-	check(t, err)
+	assert.Must(t, err)
 	defer resp.Body.Close()
 	got, err := io.ReadAll(resp.Body)
-	check(t, err)
+	assert.Must(t, err)
 	return fmt.Sprintf("%d %s", resp.StatusCode, got)
-}
-
-func wantMatch(t *testing.T, got, pattern string) {
-	t.Helper()
-	if !regexp.MustCompile("(?s)" + pattern).MatchString(got) {
-		t.Fatalf("want %s in %.600s", pattern, got)
-	}
 }
 
 // thrice runs a step once for each node, since the load balancer takes them in turn.
@@ -137,7 +130,7 @@ func TestClusterBehindBalancer(t *testing.T) {
 
 func testClusterBehindBalancer(t *testing.T, program string) {
 	addresses, err := testcluster.FreeAddresses(9)
-	check(t, err)
+	assert.Must(t, err)
 	s := newSite(t)
 	s.startBalancer(t, program, addresses[:3])
 	settings := balancer.WriteSettings(t, s.url, "127.0.0.1")
@@ -157,7 +150,7 @@ func testClusterBehindBalancer(t *testing.T, program string) {
 	seen := map[string]bool{}
 	token := strings.TrimSpace(contentOf(t, s.path("tls/admin-token")))
 	admin, err := client.New(client.WithServers(s.url), client.WithHTTPClient(s.http), client.WithAdminToken(token))
-	check(t, err)
+	assert.Must(t, err)
 	testcluster.Eventually(t, program+" uses all nodes", func() bool {
 		if view, err := admin.Cluster(t.Context()); err == nil {
 			seen[view.NodeID] = true
@@ -165,9 +158,9 @@ func testClusterBehindBalancer(t *testing.T, program string) {
 		return len(seen) == 3
 	})
 	_, err = admin.CreateTenant(t.Context(), types.NewTenant{Slug: "shop"})
-	check(t, err)
+	assert.Must(t, err)
 	key, err := admin.ForTenant("shop").CreateKey(t.Context(), types.NewKey{})
-	check(t, err)
+	assert.Must(t, err)
 	asShop, asAdmin := "Authorization: Bearer "+key.Secret, "Authorization: Bearer "+token
 
 	// Together the results are a backup beyond nginx's usual limit of 1 MiB.
@@ -175,47 +168,47 @@ func testClusterBehindBalancer(t *testing.T, program string) {
 		noise := make([]byte, 180_000)
 		rand.Read(noise)
 		body, err := json.Marshal(map[string]any{"scope": "s", "key": fmt.Sprint(i), "body": noise})
-		check(t, err)
-		wantMatch(t, s.call(t, "PUT", "/v1/record", string(body), asShop), `^200 `)
+		assert.Must(t, err)
+		assert.MustMatch(t, s.call(t, "PUT", "/v1/record", string(body), asShop), `^200 `)
 	}
 	thrice(func(i int) {
-		wantMatch(t, s.call(t, "POST", "/v1/record", fmt.Sprintf(`{"scope":"a","key":"%d"}`, i), asShop), `^200 .*"locked":true`)
+		assert.MustMatch(t, s.call(t, "POST", "/v1/record", fmt.Sprintf(`{"scope":"a","key":"%d"}`, i), asShop), `^200 .*"locked":true`)
 	})
-	wantMatch(t, s.call(t, "GET", "/metrics", ""), `^404 `)
-	wantMatch(t, s.call(t, "GET", "/%6detrics", ""), `^404 `)
+	assert.MustMatch(t, s.call(t, "GET", "/metrics", ""), `^404 `)
+	assert.MustMatch(t, s.call(t, "GET", "/%6detrics", ""), `^404 `)
 	thrice(func(i int) { // the second claim waits until the first one's lease has expired
 		claim := fmt.Sprintf(`{"scope":"wait","key":"%d","lockMs":1000,"waitMs":30000}`, i)
-		wantMatch(t, s.call(t, "POST", "/v1/record", claim, asShop), `^200 .*"token":`)
-		wantMatch(t, s.call(t, "POST", "/v1/record", claim, asShop), `^200 .*"token":`)
+		assert.MustMatch(t, s.call(t, "POST", "/v1/record", claim, asShop), `^200 .*"token":`)
+		assert.MustMatch(t, s.call(t, "POST", "/v1/record", claim, asShop), `^200 .*"token":`)
 	})
 	cli.await(t, `^ready\n$`, "ready")
 
 	// The audit log has the client's address, whatever the client says.
 	thrice(func(i int) {
-		wantMatch(t, s.call(t, "PUT", fmt.Sprint("/v1/admin/plans/p", i), "{}", asAdmin, "X-Forwarded-For: 203.0.113.7"), `^201 `)
+		assert.MustMatch(t, s.call(t, "PUT", fmt.Sprint("/v1/admin/plans/p", i), "{}", asAdmin, "X-Forwarded-For: 203.0.113.7"), `^201 `)
 	})
 
 	const secret = "whsec_abcdefghijklmnop0123"
-	check(t, os.WriteFile(s.path("secret"), []byte(secret), 0o600))
+	assert.Must(t, os.WriteFile(s.path("secret"), []byte(secret), 0o600))
 	output(t, s.command("source", "create", "generic", "--tenant=shop", "--secret-file=secret"))
 	thrice(func(i int) {
 		event := fmt.Sprintf(`{"id":"evt-%d","type":"order.paid"}`, i)
 		mac, now := hmac.New(sha256.New, []byte(secret)), time.Now().Unix()
 		fmt.Fprintf(mac, "%d.%s", now, event)
 		signature := fmt.Sprintf("X-Syllecta-Signature: t=%d,v1=%x", now, mac.Sum(nil))
-		wantMatch(t, s.call(t, "POST", "/v1/t/shop/webhooks/generic", event, signature), `^200 `)
+		assert.MustMatch(t, s.call(t, "POST", "/v1/t/shop/webhooks/generic", event, signature), `^200 `)
 	})
 
 	form := []string{"Origin: " + s.url, "Content-Type: application/x-www-form-urlencoded"}
 	thrice(func(int) {
 		link := strings.TrimSpace(output(t, s.command("backoffice")))
-		wantMatch(t, link, "^"+s.url+"/backoffice/in/")
-		wantMatch(t, s.call(t, "POST", strings.TrimPrefix(link, s.url), "", form...), `^303 `)
+		assert.MustMatch(t, link, "^"+s.url+"/backoffice/in/")
+		assert.MustMatch(t, s.call(t, "POST", strings.TrimPrefix(link, s.url), "", form...), `^303 `)
 	})
-	thrice(func(int) { wantMatch(t, s.call(t, "GET", "/backoffice/tenants", ""), `^200 .*shop`) })
+	thrice(func(int) { assert.MustMatch(t, s.call(t, "GET", "/backoffice/tenants", ""), `^200 .*shop`) })
 	audit, visits := s.call(t, "GET", "/v1/admin/audit", "", asAdmin), 0
 	var log struct{ Entries []types.AuditEntry }
-	check(t, json.Unmarshal([]byte(strings.TrimPrefix(audit, "200 ")), &log))
+	assert.Must(t, json.Unmarshal([]byte(strings.TrimPrefix(audit, "200 ")), &log))
 	for _, e := range log.Entries {
 		if strings.HasPrefix(e.Action, "plan.") || e.Action == "link.use" {
 			if visits++; e.Address != visitorIP {
@@ -228,14 +221,14 @@ func testClusterBehindBalancer(t *testing.T, program string) {
 	}
 
 	diagnosis, _ := s.command("doctor", "--json").Output() // a busy machine has warnings
-	wantMatch(t, string(diagnosis), `only through `+s.url+`.*"passed":.*"no_connection"`)
+	assert.MustMatch(t, string(diagnosis), `only through `+s.url+`.*"passed":.*"no_connection"`)
 
 	output(t, s.command("snapshot", "save", "backup.snapshot"))
 	if size := len(contentOf(t, s.path("backup.snapshot"))); size < 1<<20 {
 		t.Fatalf("the backup has only %d bytes", size)
 	}
 	thrice(func(int) {
-		wantMatch(t, output(t, s.command("snapshot", "restore", "backup.snapshot", "--yes")), `^restored \d+ records`)
+		assert.MustMatch(t, output(t, s.command("snapshot", "restore", "backup.snapshot", "--yes")), `^restored \d+ records`)
 		cli.await(t, `"healthyVoters":3`, "cluster status --json")
 	})
 
@@ -250,20 +243,20 @@ func testClusterBehindBalancer(t *testing.T, program string) {
 		}
 		return leader != nil
 	})
-	check(t, leader.Process.Kill())
+	assert.Must(t, leader.Process.Kill())
 	cli.await(t, `"monthlyClaims":7`, "plan set gold --monthly-claims 7 --json")
 	for i := range 9 {
-		wantMatch(t, s.call(t, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"%d"}`, i), asShop), `^200 .*"cached":true`)
+		assert.MustMatch(t, s.call(t, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"%d"}`, i), asShop), `^200 .*"cached":true`)
 	}
 	thrice(func(int) { testListener() })
 
 	link := strings.TrimSpace(output(t, s.command("backoffice")))
-	wantMatch(t, s.call(t, "POST", strings.TrimPrefix(link, s.url), "", form...), `^303 `)
+	assert.MustMatch(t, s.call(t, "POST", strings.TrimPrefix(link, s.url), "", form...), `^303 `)
 	second := nodes["n0"]
 	if second == leader {
 		second = nodes["n1"]
 	}
-	check(t, second.Process.Kill())
+	assert.Must(t, second.Process.Kill())
 	testWithoutMajority(t, s, program)
 }
 
@@ -274,8 +267,8 @@ func testWithoutMajority(t *testing.T, s *site, program string) {
 	}
 	container(s.command).await(t, `is unavailable`, "doctor")
 	thrice(func(int) {
-		wantMatch(t, s.call(t, "GET", "/readyz", ""), `^503 .*no leader is known`)
-		wantMatch(t, s.call(t, "GET", "/backoffice/cluster", ""), `^200 .*n0.*n1.*n2`)
+		assert.MustMatch(t, s.call(t, "GET", "/readyz", ""), `^503 .*no leader is known`)
+		assert.MustMatch(t, s.call(t, "GET", "/backoffice/cluster", ""), `^200 .*n0.*n1.*n2`)
 	})
 }
 
@@ -291,7 +284,7 @@ func listenBehindBalancer(t *testing.T, s *site, shop *client.Client) func() {
 
 	return func() {
 		var sent *types.TestEvent
-		check(t, testcluster.Poll(func() error {
+		assert.Must(t, testcluster.Poll(func() error {
 			all, err := shop.Sources(t.Context(), types.SourceQuery{})
 			if err != nil || len(all.Sources[0].TemporaryDestinations) == 0 {
 				return fmt.Errorf("no temporary destination: %w", err)

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -28,13 +29,6 @@ func TestMain(m *testing.M) {
 	defer os.RemoveAll(dir)
 	buildOnce = sync.OnceValues(func() (string, error) { return testcluster.Build(dir) })
 	m.Run()
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }
 
 // output runs a command, which must succeed.
@@ -60,7 +54,7 @@ func start(t *testing.T, cmd *exec.Cmd) (stop func()) {
 	var log bytes.Buffer
 	cmd.Stderr = &log
 	p, err := testcluster.StartProcess(cmd, "", nil)
-	check(t, err)
+	assert.Must(t, err)
 	stop = sync.OnceFunc(func() {
 		p.Signal(syscall.SIGTERM)
 		if <-p.Exited; t.Failed() {
@@ -78,7 +72,7 @@ type container func(args ...string) *exec.Cmd
 func (c container) await(t *testing.T, pattern, command string) {
 	t.Helper()
 	want := regexp.MustCompile(pattern)
-	check(t, testcluster.Poll(func() error {
+	assert.Must(t, testcluster.Poll(func() error {
 		if out, err := c(strings.Fields(command)...).CombinedOutput(); !want.Match(out) {
 			time.Sleep(100 * time.Millisecond) // each try is a process, and takes the processor from the nodes
 			return fmt.Errorf("%s: %v, want %s in\n%s", command, err, pattern, out)

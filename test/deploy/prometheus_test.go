@@ -4,6 +4,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -13,6 +14,6 @@ func TestScrapeConfig(t *testing.T) {
 	testcluster.Need(t, "promtool")
 	config := mdtest.Read(t, "docs/KUBERNETES.md").Section("Prometheus").Code("yaml")
 	file := t.TempDir() + "/prometheus.yml"
-	check(t, os.WriteFile(file, []byte(config), 0o600))
+	assert.Must(t, os.WriteFile(file, []byte(config), 0o600))
 	run(t, "promtool", "check", "config", "--syntax-only", file)
 }

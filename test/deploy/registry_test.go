@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -32,15 +33,15 @@ func startRegistry(t *testing.T) registry {
 	r := registry{address: testcluster.FreeAddress(t), certificate: dir + "/certificate.pem"}
 	run(t, "openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=registry", "-addext", "subjectAltName=IP:127.0.0.1",
 		"-keyout", dir+"/key.pem", "-out", r.certificate)
-	check(t, os.WriteFile(dir+"/accounts", []byte(registryAccounts), 0o600))
+	assert.Must(t, os.WriteFile(dir+"/accounts", []byte(registryAccounts), 0o600))
 	settings := fmt.Sprintf(`version: 0.1
 storage: {filesystem: {rootdirectory: %q}}
 http: {addr: %q, tls: {certificate: %q, key: %q}}
 auth: {htpasswd: {realm: test, path: %q}}
 `, dir+"/images", r.address, r.certificate, dir+"/key.pem", dir+"/accounts")
-	check(t, os.WriteFile(dir+"/settings.yml", []byte(settings), 0o600))
+	assert.Must(t, os.WriteFile(dir+"/settings.yml", []byte(settings), 0o600))
 	start(t, exec.Command("docker-registry", "serve", dir+"/settings.yml"))
-	check(t, testcluster.Poll(func() error {
+	assert.Must(t, testcluster.Poll(func() error {
 		conn, err := net.Dial("tcp", r.address)
 		if err != nil {
 			return err
@@ -54,11 +55,11 @@ auth: {htpasswd: {realm: test, path: %q}}
 func workflowStep(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile("../../.github/workflows/release.yml")
-	check(t, err)
+	assert.Must(t, err)
 	var workflow struct {
 		Jobs map[string]struct{ Steps []struct{ Name, Run string } }
 	}
-	check(t, yaml.Unmarshal(text, &workflow))
+	assert.Must(t, yaml.Unmarshal(text, &workflow))
 	for _, step := range workflow.Jobs["publish"].Steps {
 		if step.Name == name {
 			return step.Run

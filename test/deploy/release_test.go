@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const version = "0.12.0-rc.1"
@@ -57,9 +59,9 @@ func TestRelease(t *testing.T) {
 // checkModules looks for each module of the binary in the licences and in the SBOM.
 func checkModules(t *testing.T, archive, sbomFile string) {
 	info, err := buildinfo.ReadFile(archive + "/syllecta")
-	check(t, err)
+	assert.Must(t, err)
 	licences, err := os.ReadFile(archive + "/THIRD-PARTY-LICENSES")
-	check(t, err)
+	assert.Must(t, err)
 	type component struct{ Name, Version string }
 	var sbom struct{ Components []component }
 	readJSON(t, sbomFile, &sbom)
@@ -82,6 +84,6 @@ func checkModules(t *testing.T, archive, sbomFile string) {
 func readJSON(t *testing.T, path string, v any) {
 	t.Helper()
 	raw, err := os.ReadFile(path)
-	check(t, err)
-	check(t, json.Unmarshal(raw, v))
+	assert.Must(t, err)
+	assert.Must(t, json.Unmarshal(raw, v))
 }

@@ -7,17 +7,19 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestBuildSelectsAPatchedGo runs build.sh with the stand-in for Go in testdata, which says what would have compiled the binary.
 func TestBuildSelectsAPatchedGo(t *testing.T) {
 	t.Parallel()
 	script, err := os.ReadFile("../../" + buildScript)
-	check(t, err)
+	assert.Must(t, err)
 	pinned := string(regexp.MustCompile(`(?m)^newest_go=(\S+)`).FindSubmatch(script)[1])
 	minor := pinned[:strings.LastIndex(pinned, ".")]
 	standIn, err := filepath.Abs("testdata/toolchain")
-	check(t, err)
+	assert.Must(t, err)
 
 	for _, c := range []struct {
 		name, installed, setting string

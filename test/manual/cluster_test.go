@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var threeMachines = []string{"node1", "node2", "node3"}
@@ -53,7 +55,7 @@ func newSiteAsReleased(t *testing.T, deb string) *site {
 		s.sh(machine, "install -D -m 600 -t .ssh ~admin/.ssh/authorized_keys; sed -i s/127.0.1.1/"+s.address(machine)+"/ /etc/hosts")
 	}
 	source, err := release.Source()
-	s.must(err)
+	assert.Must(s.t, err)
 	s.openFile(source+"/docs/tasks/install.md", varyingInTasks...).run()
 	s.createShop()
 	return s

@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -112,7 +113,7 @@ func TestEmergencyOneNode(t *testing.T) {
 	testcluster.Eventually(t, "node3 has a snapshot", func() bool { return harness.NewestSnapshot(t, third) != "" })
 	s.sh("node3", "systemctl stop syllecta")
 	snapshot := harness.NewestSnapshot(t, third)
-	s.must(harness.FlipBit(snapshot, int64(len(harness.ReadFile(t, snapshot))/2)))
+	assert.Must(s.t, harness.FlipBit(snapshot, int64(len(harness.ReadFile(t, snapshot))/2)))
 	s.sh("node3", "systemctl start --no-block syllecta")
 	s.awaitExit("node3")
 	damaged := s.emergency("damaged-data")

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"regexp"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -24,7 +25,7 @@ type lessonBrowser struct {
 // signIn opens the link that dev printed, and clicks Continue. The first page must match the pattern.
 func (l *lesson) signIn(pattern string) *lessonBrowser {
 	jar, err := cookiejar.New(nil)
-	l.must(err)
+	assert.Must(l.t, err)
 	b := &lessonBrowser{lesson: l, client: &http.Client{Jar: jar, Timeout: testcluster.Patience}, at: &url.URL{}}
 	link := l.find(l.dev, `Open +(\S+)`)
 	b.open(http.MethodGet, link, "Continue")
@@ -35,11 +36,11 @@ func (l *lesson) signIn(pattern string) *lessonBrowser {
 // open repeats its request until the page matches the pattern, because the node of dev's link may be one that was killed.
 func (b *lessonBrowser) open(method, link, pattern string) {
 	address, err := b.at.Parse(link)
-	b.lesson.must(err)
+	assert.Must(b.lesson.t, err)
 	wholePage := regexp.MustCompile(`(?s)` + pattern + `.*</html>`)
 	testcluster.Eventually(b.lesson.t, link+" shows "+pattern, func() bool {
 		request, err := http.NewRequest(method, address.String(), nil)
-		b.lesson.must(err)
+		assert.Must(b.lesson.t, err)
 		response, err := b.client.Do(request)
 		if err != nil {
 			b.page = err.Error()

@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -48,7 +49,7 @@ func startLesson(t *testing.T, examples ...string) *lesson {
 	dir := t.TempDir()
 	l := &lesson{t: t, devLog: filepath.Join(dir, "dev.log"), shellLog: filepath.Join(dir, "shell.log")}
 	dev, err := testcluster.StartProcess(exec.Command(harness.Binary(), "dev", "--port", "0"), l.devLog, nil)
-	l.must(err)
+	assert.Must(l.t, err)
 	t.Cleanup(func() {
 		dev.Signal(syscall.SIGTERM)
 		if !dev.AwaitExit() {
@@ -81,14 +82,14 @@ func startLesson(t *testing.T, examples ...string) *lesson {
 
 func (l *lesson) startShell() {
 	log, err := os.OpenFile(l.shellLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	l.must(err)
+	assert.Must(l.t, err)
 	defer log.Close()
 	shell := exec.Command("bash")
 	shell.Dir, shell.Stdout, shell.Stderr = "../..", log, log
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	keyboard, err := shell.StdinPipe()
-	l.must(err)
-	l.must(shell.Start())
+	assert.Must(l.t, err)
+	assert.Must(l.t, shell.Start())
 	l.keyboard = keyboard
 	l.t.Cleanup(func() {
 		syscall.Kill(-shell.Process.Pid, syscall.SIGKILL)
@@ -129,7 +130,7 @@ func (l *lesson) run(commands, shown string) (printed string) {
 	testcluster.Eventually(l.t, "the cluster takes the request", func() bool {
 		before := len(l.read(l.shellLog))
 		_, err := fmt.Fprintf(l.keyboard, "%sprintf '%s'\n", commands, prompt)
-		l.must(err)
+		assert.Must(l.t, err)
 		testcluster.Eventually(l.t, "the output of "+commands, func() bool {
 			head, tail, ended := strings.Cut(l.read(l.shellLog)[before:], prompt)
 			printed = head + tail
@@ -187,13 +188,6 @@ func (l *lesson) find(text, pattern string) string {
 
 func (l *lesson) read(file string) string {
 	text, err := os.ReadFile(file)
-	l.must(err)
+	assert.Must(l.t, err)
 	return string(text)
-}
-
-func (l *lesson) must(err error) {
-	l.t.Helper()
-	if err != nil {
-		l.t.Fatal(err)
-	}
 }

@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"sync"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -92,7 +93,7 @@ func build(dir string, input []byte, commands string) ([]byte, error) {
 func (s *site) download(name string, others ...string) string {
 	s.t.Helper()
 	deb, err := builders[name]()
-	s.must(err)
+	assert.Must(s.t, err)
 	for _, machine := range append([]string{operator}, others...) {
 		s.write(machine, operatorHome+"/"+name, deb)
 	}

@@ -24,6 +24,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -84,10 +85,10 @@ func (s *site) create() {
 	owner := exec.Command(siteScript, "open")
 	owner.Stderr, owner.SysProcAttr = s.t.Output(), &syscall.SysProcAttr{Setsid: true}
 	input, err := owner.StdinPipe()
-	s.must(err)
+	assert.Must(s.t, err)
 	output, err := owner.StdoutPipe()
-	s.must(err)
-	s.must(owner.Start())
+	assert.Must(s.t, err)
+	assert.Must(s.t, owner.Start())
 	s.t.Cleanup(func() {
 		s.showEnd()
 		input.Close()
@@ -96,7 +97,7 @@ func (s *site) create() {
 		}
 	})
 	line, err := bufio.NewReader(output).ReadString('\n')
-	s.must(err)
+	assert.Must(s.t, err)
 	s.dir = strings.TrimSpace(line)
 }
 
@@ -113,13 +114,6 @@ func (s *site) showEnd() {
 		ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 		defer stop()
 		<-ctx.Done()
-	}
-}
-
-func (s *site) must(err error) {
-	s.t.Helper()
-	if err != nil {
-		s.t.Fatal(err)
 	}
 }
 
@@ -156,8 +150,8 @@ func (s *site) add(machines ...string) {
 			}
 		}
 		s.write(machine, "/etc/hosts", hosts)
-		s.must(os.Mkdir(s.path(machine, scriptsDir), 0o777))
-		s.must(os.Chmod(s.path(machine, scriptsDir), 0o777))
+		assert.Must(s.t, os.Mkdir(s.path(machine, scriptsDir), 0o777))
+		assert.Must(s.t, os.Chmod(s.path(machine, scriptsDir), 0o777))
 		if *uutilsFlag != "" {
 			s.installUutils(machine)
 		}
@@ -169,17 +163,17 @@ func (s *site) add(machines ...string) {
 func (s *site) installUutils(machine string) {
 	s.t.Helper()
 	const binary = "/usr/bin/coreutils"
-	s.must(os.WriteFile(s.path(machine, binary), harness.ReadFile(s.t, *uutilsFlag), 0o755))
+	assert.Must(s.t, os.WriteFile(s.path(machine, binary), harness.ReadFile(s.t, *uutilsFlag), 0o755))
 	list, err := exec.Command(*uutilsFlag, "--list").Output()
-	s.must(err)
+	assert.Must(s.t, err)
 	programs := strings.Fields(string(list))
 	if !slices.Contains(programs, "cat") {
 		s.t.Fatalf("%s has no cat among its programs: %q", *uutilsFlag, programs)
 	}
 	for _, program := range programs {
 		path := s.path(machine, "/usr/bin/"+program)
-		s.must(os.RemoveAll(path))
-		s.must(os.Symlink(binary, path))
+		assert.Must(s.t, os.RemoveAll(path))
+		assert.Must(s.t, os.Symlink(binary, path))
 	}
 }
 
@@ -222,15 +216,15 @@ func (s *site) read(machine, name string) []byte {
 // write makes a file that all users can read.
 func (s *site) write(machine, name string, content []byte) {
 	s.t.Helper()
-	s.must(os.WriteFile(s.path(machine, name), content, 0o644))
-	s.must(os.Chmod(s.path(machine, name), 0o644))
+	assert.Must(s.t, os.WriteFile(s.path(machine, name), content, 0o644))
+	assert.Must(s.t, os.Chmod(s.path(machine, name), 0o644))
 }
 
 // serve runs an HTTP server in the site's network until the test ends, and returns its URL.
 func (s *site) serve(handler http.HandlerFunc) string {
 	s.t.Helper()
 	network, err := os.Open(filepath.Join(s.dir, "net"))
-	s.must(err)
+	assert.Must(s.t, err)
 	defer network.Close()
 	server := &httptest.Server{Config: &http.Server{Handler: handler}}
 	listening := make(chan error)
@@ -242,7 +236,7 @@ func (s *site) serve(handler http.HandlerFunc) string {
 		}
 		listening <- err
 	}()
-	s.must(<-listening)
+	assert.Must(s.t, <-listening)
 	server.Start()
 	s.t.Cleanup(server.Close)
 	return server.URL

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -197,7 +198,7 @@ func TestMachinesReleasedRunbooks(t *testing.T) {
 	s := newSiteWithCluster(t, 3, `default_ttl_seconds = "7d"`)
 	s.saveResults(1)
 	source, err := testcluster.ReleaseOf("0.7.0").Source()
-	s.must(err)
+	assert.Must(s.t, err)
 	keys := s.openFile(source+"/docs/tasks/keys.md", varyingInTasks...)
 	keys.runUntil("Rotate or revoke an API key")
 	keys.blocks = nil // the other blocks do not use cluster up

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -41,16 +42,16 @@ func (s *site) rejection(command string) string {
 func (s *site) expireCertificates(machines ...string) {
 	s.t.Helper()
 	ca, err := tls.X509KeyPair(s.read(operator, operatorHome+"/tls/ca.pem"), s.read(operator, operatorHome+"/tls/ca.key"))
-	s.must(err)
+	assert.Must(s.t, err)
 	for _, machine := range machines {
 		for _, path := range []string{"/etc/syllecta/node.pem", "/etc/syllecta/http.pem"} {
 			block, _ := pem.Decode(s.read(machine, path))
 			cert, err := x509.ParseCertificate(block.Bytes)
-			s.must(err)
+			assert.Must(s.t, err)
 			cert.NotBefore = time.Now().AddDate(-2, 0, 0)
 			cert.NotAfter = time.Now().Add(-time.Hour)
 			block.Bytes, err = x509.CreateCertificate(rand.Reader, cert, ca.Leaf, cert.PublicKey, ca.PrivateKey)
-			s.must(err)
+			assert.Must(s.t, err)
 			s.write(machine, path, pem.EncodeToMemory(block))
 		}
 	}

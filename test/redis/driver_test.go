@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -73,10 +74,10 @@ func (p program) start(t *testing.T, args ...string) *process {
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	stdin, err := cmd.StdinPipe()
-	must(t, err)
+	assert.Must(t, err)
 	stdout, err := cmd.StdoutPipe()
-	must(t, err)
-	must(t, cmd.Start())
+	assert.Must(t, err)
+	assert.Must(t, cmd.Start())
 	t.Cleanup(func() {
 		if cmd.Wait(); t.Failed() && stderr.Len() > 0 {
 			t.Logf("standard error of %s:\n%.3000s", p.command, &stderr)

@@ -11,6 +11,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const (
@@ -35,9 +37,9 @@ type replicated struct {
 func replicatedSyllecta(t *testing.T) replicated {
 	c := startCluster(t)
 	return replicated{c.newTenant(t), c.links, func() func() {
-		must(t, c.WaitReady())
+		assert.Must(t, c.WaitReady())
 		leader, _ := c.leader(t)
-		return func() { must(t, c.Restart(leader)) }
+		return func() { assert.Must(t, c.Restart(leader)) }
 	}}
 }
 
@@ -49,19 +51,19 @@ func replicatedRedis(t *testing.T) replicated {
 	return replicated{[]string{"redis://" + clients.address}, []*link{replication}, func() func() {
 		replica := startRedis(t)
 		host, port, _ := net.SplitHostPort(replication.address)
-		must(t, replica.Do(t.Context(), "REPLICAOF", host, port).Err())
+		assert.Must(t, replica.Do(t.Context(), "REPLICAOF", host, port).Err())
 		eventually(t, "the replica has all data on its disk", func() bool {
 			info := replica.Info(t.Context()).Val()
 			return strings.Contains(info, "master_link_status:up") && strings.Contains(info, "aof_rewrite_in_progress:0")
 		})
-		must(t, primary.Set(t.Context(), "replica", replica.address, 0).Err())
+		assert.Must(t, primary.Set(t.Context(), "replica", replica.address, 0).Err())
 		eventually(t, "the replica follows", func() bool { return replica.Get(t.Context(), "replica").Val() == replica.address })
 		return func() {
-			must(t, primary.process.Process.Kill())
+			assert.Must(t, primary.process.Process.Kill())
 			eventually(t, "the replica has read all that the primary sent", func() bool {
 				return strings.Contains(replica.Info(t.Context()).Val(), "master_link_status:down")
 			})
-			must(t, replica.Do(t.Context(), "REPLICAOF", "NO", "ONE").Err())
+			assert.Must(t, replica.Do(t.Context(), "REPLICAOF", "NO", "ONE").Err())
 			primary = replica
 			clients.target.Store(&primary.address)
 			replication.target.Store(&primary.address)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -164,7 +165,7 @@ func (r rivals) testHandOver(t *testing.T, key string) {
 // testForeign deletes a lock behind its holder's back. The library cannot know, so the refusal must come from the server.
 func (r rivals) testForeign(t *testing.T, verb, key string) {
 	r.first.expect(t, "acquire", key, time.Hour, true)
-	must(t, r.observer.Del(t.Context(), r.prefix+key).Err())
+	assert.Must(t, r.observer.Del(t.Context(), r.prefix+key).Err())
 	r.second.expect(t, "acquire", key, 2*time.Hour, true)
 	r.first.expect(t, verb, key, 6*time.Hour, false)
 	r.expectLease(t, key, 2*time.Hour)
@@ -180,7 +181,7 @@ func (r rivals) testStoppedHolder(t *testing.T, key string) {
 		return r.first.call("acquire", key, lease) == "true"
 	})
 	earliest, latest := asked.Add(lease-clockTolerance), time.Now().Add(lease+clockTolerance)
-	must(t, r.first.Process.Signal(syscall.SIGSTOP))
+	assert.Must(t, r.first.Process.Signal(syscall.SIGSTOP))
 	defer r.first.Process.Signal(syscall.SIGCONT)
 	eventually(t, "the second has the lock", func() bool {
 		late := time.Since(latest)
@@ -196,7 +197,7 @@ func (r rivals) testStoppedHolder(t *testing.T, key string) {
 	if early := time.Until(earliest); early > 0 {
 		t.Fatalf("the second got the lock %s before the lease expired", early)
 	}
-	must(t, r.first.Process.Signal(syscall.SIGCONT))
+	assert.Must(t, r.first.Process.Signal(syscall.SIGCONT))
 	if !r.deletes {
 		r.first.expect(t, "release", key, 0, false)
 		r.expectLease(t, key, time.Hour)

@@ -43,10 +43,3 @@ func run(m *testing.M) error {
 }
 
 var eventually = testcluster.Eventually
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	listener "github.com/syllecta/syllecta/api/redis"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -27,7 +28,7 @@ var quoted = regexp.MustCompile(`"(\\.|[^"\\])*"`)
 // recordScripts watches Redis by MONITOR. The function that it returns lists the scripts that were called meanwhile.
 func (r *realRedis) recordScripts(t *testing.T) func() []script {
 	conn, err := net.Dial("tcp", r.address)
-	must(t, err)
+	assert.Must(t, err)
 	t.Cleanup(func() { conn.Close() })
 	fmt.Fprint(conn, "MONITOR\r\n")
 	lines := bufio.NewScanner(conn)
@@ -38,14 +39,14 @@ func (r *realRedis) recordScripts(t *testing.T) func() []script {
 		}
 		for _, arg := range quoted.FindAllString(lines.Text(), -1) {
 			arg, err := strconv.Unquote(arg)
-			must(t, err)
+			assert.Must(t, err)
 			command = append(command, arg)
 		}
 		return command
 	}
 	next() // OK
 	return func() (called []script) {
-		must(t, r.Echo(t.Context(), "end").Err())
+		assert.Must(t, r.Echo(t.Context(), "end").Err())
 		texts, seen := map[string]string{}, map[string]bool{}
 		for {
 			var text string
@@ -86,7 +87,7 @@ func (s script) effects(t *testing.T, server *redis.Client) (lines string) {
 	for _, state := range []struct{ name, value string }{{"mine", s.argv[0]}, {"foreign", "another"}, {"absent", ""}} {
 		key := hash + state.name
 		if state.value != "" {
-			must(t, server.SetNX(ctx, key, state.value, 10*time.Hour).Err())
+			assert.Must(t, server.SetNX(ctx, key, state.value, 10*time.Hour).Err())
 		}
 		reply, err := server.EvalSha(ctx, hash, []string{key}, s.argv).Result()
 		if ms, ok := reply.(int64); ok && ms > 1 {

@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -25,7 +26,7 @@ type cluster struct {
 func startCluster(t *testing.T, flags ...string) *cluster {
 	c, dir := new(cluster), t.TempDir()
 	t.Cleanup(c.Stop)
-	must(t, c.Start(*binary, dir, func(raftAddr string) []string {
+	assert.Must(t, c.Start(*binary, dir, func(raftAddr string) []string {
 		listener, l := testcluster.FreeAddress(t), startLink(t, raftAddr)
 		c.listeners, c.links = append(c.listeners, listener), append(c.links, l)
 		return append(flags, "--redis-addr="+listener, "--raft-advertise="+l.address)
@@ -36,19 +37,19 @@ func startCluster(t *testing.T, flags ...string) *cluster {
 // newTenant returns the URLs of all nodes with the API key of a new tenant. The leader's comes first.
 func (c *cluster) newTenant(t *testing.T) (urls []string) {
 	_, _, apiKey, err := c.NewTenant(t.Context(), types.NewTenant{})
-	must(t, err)
+	assert.Must(t, err)
 	leader, _ := c.leader(t)
 	for i := range c.listeners {
 		urls = append(urls, "redis://:"+apiKey+"@"+c.listeners[(leader+i)%len(c.listeners)])
 		client := connect(t, urls[i])
-		must(t, testcluster.Poll(func() error { return client.Ping(t.Context()).Err() })) // a follower learns of the key later
+		assert.Must(t, testcluster.Poll(func() error { return client.Ping(t.Context()).Err() })) // a follower learns of the key later
 	}
 	return urls
 }
 
 func (c *cluster) leader(t *testing.T) (place int, term uint64) {
 	place, term, err := c.Leader()
-	must(t, err)
+	assert.Must(t, err)
 	return place, term
 }
 
@@ -66,13 +67,13 @@ func startRedis(t *testing.T) *realRedis {
 	r.process = redisServer.start(t, "--bind", host, "--port", port, "--dir", t.TempDir(), "--logfile", os.DevNull,
 		"--appendonly", "yes", "--appendfsync", "always", "--save", "", "--repl-diskless-sync", "no")
 	r.Client = connect(t, r.url)
-	must(t, testcluster.Poll(func() error { return r.Ping(t.Context()).Err() }))
+	assert.Must(t, testcluster.Poll(func() error { return r.Ping(t.Context()).Err() }))
 	return r
 }
 
 func connect(t *testing.T, url string) *redis.Client {
 	options, err := redis.ParseURL(url)
-	must(t, err)
+	assert.Must(t, err)
 	options.ReadTimeout = testcluster.Patience
 	client := redis.NewClient(options)
 	t.Cleanup(func() { client.Close() })
@@ -90,7 +91,7 @@ func startLink(t *testing.T, target string) *link {
 	l := &link{address: testcluster.FreeAddress(t)}
 	l.target.Store(&target)
 	listener, err := net.Listen("tcp", l.address)
-	must(t, err)
+	assert.Must(t, err)
 	var running sync.WaitGroup
 	t.Cleanup(running.Wait)
 	context.AfterFunc(t.Context(), func() { listener.Close() })

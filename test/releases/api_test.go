@@ -7,6 +7,8 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // 581cd29 had neither a client nor a description of the API, so these tools compare with the later releases.
@@ -58,7 +60,7 @@ func TestHTTPAPIStays(t *testing.T) {
 
 	old, broken := released("late 0.4").source(t)+file, filepath.Join(t.TempDir(), "openapi.json")
 	rename := strings.NewReplacer(`"/v1/record/renew"`, `"/v1/record/x"`, `"waitMs"`, `"y"`, `"leaderGapMs"`, `"z"`)
-	must(t, os.WriteFile(broken, []byte(rename.Replace(read(t, old))), 0o600))
+	assert.Must(t, os.WriteFile(broken, []byte(rename.Replace(read(t, old))), 0o600))
 	found := breaks(old, broken)
 	for _, name := range []string{"/v1/record/renew", "waitMs", "leaderGapMs"} {
 		if !strings.Contains(found, name) {
@@ -71,12 +73,12 @@ func TestHTTPAPIStays(t *testing.T) {
 // describe the same JSON in a way that suits client generators, and oasdiff would take that for a change of the API.
 func withoutGeneratorHints(t *testing.T, file string) string {
 	var document any
-	must(t, json.Unmarshal([]byte(read(t, file)), &document))
+	assert.Must(t, json.Unmarshal([]byte(read(t, file)), &document))
 	removeGeneratorHints(document)
 	text, err := json.Marshal(document)
-	must(t, err)
+	assert.Must(t, err)
 	plain := filepath.Join(t.TempDir(), "openapi.json")
-	must(t, os.WriteFile(plain, text, 0o600))
+	assert.Must(t, os.WriteFile(plain, text, 0o600))
 	return plain
 }
 

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestReleasedClients runs a release's own tests of its three clients against today's server. It is not parallel, because
@@ -44,18 +46,18 @@ func runReleasedClients(t *testing.T, release version, tests string) {
 // lend links the third-party packages of ../clients into the release, and reports whether there are any.
 func lend(t *testing.T, release, dir string) bool {
 	from, err := filepath.Abs(filepath.Join("../clients", dir))
-	must(t, err)
+	assert.Must(t, err)
 	to := filepath.Join(release, dir)
-	must(t, os.RemoveAll(to))
+	assert.Must(t, os.RemoveAll(to))
 	entries, err := os.ReadDir(from)
 	if os.IsNotExist(err) {
 		return false
 	}
-	must(t, err)
-	must(t, os.Mkdir(to, 0o700))
+	assert.Must(t, err)
+	assert.Must(t, os.Mkdir(to, 0o700))
 	for _, e := range entries {
 		if e.Name() != "syllecta" { // today's client: the release builds its own in that place
-			must(t, os.Symlink(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())))
+			assert.Must(t, os.Symlink(filepath.Join(from, e.Name()), filepath.Join(to, e.Name())))
 		}
 	}
 	return true

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -43,7 +44,7 @@ func startCluster(t *testing.T, v version, kek string) *cluster {
 		}
 	})
 	started := 0
-	must(t, c.Start(v.binary(t), c.dir, func(string) []string {
+	assert.Must(t, c.Start(v.binary(t), c.dir, func(string) []string {
 		started++
 		flags := []string{"--log-store=" + []string{"boltdb", "wal"}[started%2], "--kek-file=" + kek, "--followers=forward",
 			"--snapshot-threshold=16", "--callback-allow-cidr=127.0.0.1/32"}
@@ -71,21 +72,21 @@ func (c *cluster) cli(t *testing.T, v version, args ...string) string {
 func (c *cluster) adminFlags(t *testing.T) []string {
 	t.Helper()
 	leader, _, err := c.Leader()
-	must(t, err)
+	assert.Must(t, err)
 	return []string{"--server", c.urls[leader], "--admin-token-file", filepath.Join(c.dir, "admin-token")}
 }
 
 // lead makes a node the leader.
 func (c *cluster) lead(t *testing.T, place int) {
 	t.Helper()
-	must(t, testcluster.Poll(func() error {
+	assert.Must(t, testcluster.Poll(func() error {
 		if leader, _, err := c.Leader(); err != nil || leader == place {
 			return err
 		}
 		_, err := c.call("POST /v1/admin/leader", bearer(admin), object{"nodeId": nodeID(place)})
 		return fmt.Errorf("%s does not lead (%v)", nodeID(place), err)
 	}))
-	must(t, c.WaitReady())
+	assert.Must(t, c.WaitReady())
 }
 
 func bearer(token string) http.Header { return http.Header{"Authorization": {"Bearer " + token}} }
@@ -143,7 +144,7 @@ func (c *cluster) callRaw(route string, header http.Header, request []byte) (sta
 func (c *cluster) ok(t *testing.T, route, token string, body object) object {
 	t.Helper()
 	got, err := c.call(route, bearer(token), body)
-	must(t, err)
+	assert.Must(t, err)
 	return got
 }
 
@@ -152,7 +153,7 @@ func (c *cluster) metrics(t *testing.T) names {
 	found := names{}
 	for _, url := range c.urls {
 		_, text, err := send("GET", url+"/metrics", bearer(admin), nil)
-		must(t, err)
+		assert.Must(t, err)
 		found.collect("", `(?m)^# TYPE (syllecta_.*)`, string(text))
 	}
 	return found
@@ -161,7 +162,7 @@ func (c *cluster) metrics(t *testing.T) names {
 // wantSameState waits until all nodes have the same digest at the same index.
 func (c *cluster) wantSameState(t *testing.T) {
 	t.Helper()
-	must(t, testcluster.Poll(func() error {
+	assert.Must(t, testcluster.Poll(func() error {
 		states := names{}
 		for i := range c.urls {
 			s, err := c.Node(i).Status(t.Context())

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // wantCLIRefused runs a command as the admin, which must fail with a text.
@@ -28,11 +30,11 @@ func TestReleasedSnapshotCommands(t *testing.T) {
 			s := openShop(t, startCluster(t, today, kek))
 			s.wantLevel(t, today.level)
 			for _, key := range []string{"one", "two", "three"} {
-				must(t, s.claimAndSave(key))
+				assert.Must(t, s.claimAndSave(key))
 			}
 			var saved, inspected object
-			must(t, json.Unmarshal([]byte(s.cli(t, release, "snapshot", "save", backup, "--json")), &saved))
-			must(t, json.Unmarshal([]byte(run(t, "", today.binary(t), "snapshot", "inspect", backup, "--json")), &inspected))
+			assert.Must(t, json.Unmarshal([]byte(s.cli(t, release, "snapshot", "save", backup, "--json")), &saved))
+			assert.Must(t, json.Unmarshal([]byte(run(t, "", today.binary(t), "snapshot", "inspect", backup, "--json")), &inspected))
 			if inspected["records"] != 3.0 || inspected["locks"] != 1.0 || inspected["featureLevel"] != float64(today.level) {
 				t.Errorf("the backup has %v", inspected)
 			}
@@ -68,8 +70,8 @@ func (s *shop) wantRestored(t *testing.T, restorer version, backup string) {
 	t.Helper()
 	s.ok(t, "DELETE /v1/record?scope=s&key=two", s.apiKey, nil)
 	s.cli(t, restorer, "snapshot", "restore", backup, "--yes")
-	must(t, s.WaitReady())
-	must(t, s.resultKept("two"))
+	assert.Must(t, s.WaitReady())
+	assert.Must(t, s.resultKept("two"))
 }
 
 // wantPlainBackup checks a backup that 0.6.0 or a later release has saved. Those get no wrapper, and verify only the checksums of a
@@ -93,7 +95,7 @@ func TestSecretFileWithSpaces(t *testing.T) {
 	s := openShop(t, startCluster(t, today, newKEK(t, today)))
 	for name, spaced := range map[string]string{"after": providerSecret + " ", "before": " " + providerSecret} {
 		file := filepath.Join(t.TempDir(), "secret")
-		must(t, os.WriteFile(file, []byte(spaced+"\n"), 0o600))
+		assert.Must(t, os.WriteFile(file, []byte(spaced+"\n"), 0o600))
 		s.cli(t, today, "source", "create", "generic", "--tenant=shop", "--name", name, "--secret-file", file)
 		for secret, verifies := range map[string]bool{spaced: true, providerSecret: true, "another": false} {
 			if _, err := s.signedWebhook("?source="+name, secret, "event"); (err == nil) != verifies {

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestDigestsBesideTheLastRelease lets a mixed cluster rest at each index around a checkpoint, and after restores. Today's nodes
@@ -18,9 +20,9 @@ func TestDigestsBesideTheLastRelease(t *testing.T) {
 	release := upgradable[len(upgradable)-1]
 	c := startCluster(t, release, newKEK(t, release))
 	for place := range 2 {
-		must(t, c.StopNode(place))
-		must(t, c.StartNode(place, today.binary(t)))
-		must(t, c.WaitReady())
+		assert.Must(t, c.StopNode(place))
+		assert.Must(t, c.StartNode(place, today.binary(t)))
+		assert.Must(t, c.WaitReady())
 	}
 	rest := func() {
 		c.wantSameState(t)

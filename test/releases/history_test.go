@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -15,8 +16,8 @@ func TestWithoutHistory(t *testing.T) {
 	tools := t.TempDir() // too few for .ci/lint to install or run a linter
 	for _, name := range []string{"bash", "dirname", "git"} {
 		path, err := exec.LookPath(name)
-		must(t, err)
-		must(t, os.Symlink(path, filepath.Join(tools, name)))
+		assert.Must(t, err)
+		assert.Must(t, os.Symlink(path, filepath.Join(tools, name)))
 	}
 	for name, line := range map[string][]string{
 		"releases": {os.Args[0], "-test.run=^TestReleasedClients$"},

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // warnings runs today's command line as the admin against one node, and returns what it prints on standard error.
@@ -28,7 +30,7 @@ func TestCommandWarnsOfIgnoredFields(t *testing.T) {
 	needEarlier(t)
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
-	must(t, os.WriteFile(secret, []byte("a secret of the provider"), 0o600))
+	assert.Must(t, os.WriteFile(secret, []byte("a secret of the provider"), 0o600))
 	old := released("0.8.0")
 	for v, want := range map[*version]int{&old: 1, &today: 0} {
 		c := startCluster(t, *v, newKEK(t, *v))

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -82,7 +83,7 @@ func need(t *testing.T, get func() (string, error)) string {
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		skip(t, err.Error())
 	}
-	must(t, err)
+	assert.Must(t, err)
 	return path
 }
 
@@ -118,13 +119,6 @@ func run(t *testing.T, dir string, line ...string) string {
 func read(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	must(t, err)
+	assert.Must(t, err)
 	return string(text)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -27,13 +28,13 @@ func TestMigration(t *testing.T) {
 
 	// An operator who just replaces the binary is told the way, and can still take it.
 	for i := range old.urls {
-		must(t, old.StopNode(i))
+		assert.Must(t, old.StopNode(i))
 	}
 	for i := range old.urls {
 		wantRefusal(t, filepath.Join(old.dir, nodeID(i)))
-		must(t, old.StartNode(i, release.binary(t)))
+		assert.Must(t, old.StartNode(i, release.binary(t)))
 	}
-	must(t, old.WaitReady())
+	assert.Must(t, old.WaitReady())
 	before := object{}
 	for _, path := range []string{"plans", "tenants", "tenants/shop/keys", "tenants/shop/sources", "tenants/shop/usage", "audit"} {
 		before[path] = old.ok(t, "GET /v1/admin/"+path, admin, nil)
@@ -46,7 +47,7 @@ func TestMigration(t *testing.T) {
 	run(t, "", today.binary(t), "snapshot", "inspect", backup)
 	s.cluster = startCluster(t, today, kek)
 	s.cli(t, today, "snapshot", "restore", backup, "--yes")
-	must(t, s.WaitReady())
+	assert.Must(t, s.WaitReady())
 	for path, was := range before {
 		wantWithin(t, path, was, s.ok(t, "GET /v1/admin/"+path, admin, nil))
 	}
@@ -66,7 +67,7 @@ func wantRefusal(t *testing.T, dataDir string) {
 	t.Helper()
 	binary := today.binary(t)
 	at, err := testcluster.FreeAddresses(3)
-	must(t, err)
+	assert.Must(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), testcluster.Patience)
 	defer cancel()
 	out, err := exec.CommandContext(ctx, binary, "server", "--data-dir", dataDir,

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 type names map[string]bool
@@ -68,7 +70,7 @@ func TestCommandsFlagsAndSettingsStay(t *testing.T) {
 // metricsInSource also finds the metrics that appear only after a fault. The upgrade and the migration compare what nodes serve.
 func metricsInSource(t *testing.T, root string) names {
 	found := names{}
-	must(t, filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
+	assert.Must(t, filepath.WalkDir(root, func(path string, _ fs.DirEntry, err error) error {
 		if path == filepath.Join(root, "test") {
 			return fs.SkipDir
 		}

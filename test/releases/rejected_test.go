@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -17,23 +18,23 @@ func TestOlderNodesApplyRejectedClaims(t *testing.T) {
 	c := startCluster(t, release, newKEK(t, release))
 	c.cli(t, release, "plan", "set", "slow", "--requests-per-second=1")
 	slug, _, key, err := c.NewTenant(t.Context(), types.NewTenant{Plan: "slow"})
-	must(t, err)
-	must(t, c.StopNode(0))
-	must(t, c.StartNode(0, today.binary(t)))
-	must(t, c.WaitReady())
+	assert.Must(t, err)
+	assert.Must(t, c.StopNode(0))
+	assert.Must(t, c.StartNode(0, today.binary(t)))
+	assert.Must(t, c.WaitReady())
 	c.lead(t, 0)
 
 	var rejected int64
 	for i := 0; rejected < 55; i++ {
 		claim := fmt.Appendf(nil, `{"scope":"orders","key":"%d"}`, i)
 		status, _, err := send("POST", c.urls[i%len(c.urls)]+"/v1/record", bearer(key), claim)
-		must(t, err)
+		assert.Must(t, err)
 		if status == http.StatusTooManyRequests {
 			rejected++
 		}
 	}
 	for place := range c.urls {
-		must(t, testcluster.Poll(func() error {
+		assert.Must(t, testcluster.Poll(func() error {
 			used, err := c.Node(place).ForTenant(slug).Usage(t.Context(), types.UsageQuery{})
 			if err == nil && used.Total.Rejected != rejected {
 				return fmt.Errorf("%s reports %d rejected claims, want %d", nodeID(place), used.Total.Rejected, rejected)

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestRollingUpgrade goes from a release to today, back, and up for good, while the load never pauses.
@@ -89,7 +91,7 @@ func upgradeAndGoBack(t *testing.T, release version) {
 // replace restarts a node with a binary, and lets the cluster work.
 func (s *shop) replace(t *testing.T, place int, binary string, flags ...string) {
 	t.Helper()
-	must(t, s.StopNode(place))
+	assert.Must(t, s.StopNode(place))
 	s.resume(t, place, binary, flags...)
 }
 
@@ -100,7 +102,7 @@ func (s *shop) replaceLate(t *testing.T, place int, binary string, flags ...stri
 	installed := func() int { return strings.Count(s.log(t, place), "installed a snapshot from the leader") }
 	before, snapshots := installed(), 1
 	eventually(t, "a transfer of a snapshot", func() bool {
-		must(t, s.StopNode(place))
+		assert.Must(t, s.StopNode(place))
 		a, b := (place+1)%3, (place+2)%3
 		for range snapshots {
 			s.awaitSnapshots(t, s.applied(t, a)+64, a, b)
@@ -113,8 +115,8 @@ func (s *shop) replaceLate(t *testing.T, place int, binary string, flags ...stri
 
 func (s *shop) resume(t *testing.T, place int, binary string, flags ...string) {
 	t.Helper()
-	must(t, s.StartNode(place, binary, flags...))
-	must(t, s.WaitReady())
+	assert.Must(t, s.StartNode(place, binary, flags...))
+	assert.Must(t, s.WaitReady())
 	goal := s.applied(t, (place+1)%3)
 	eventually(t, nodeID(place)+" to catch up", func() bool { return s.applied(t, place) >= goal })
 	s.progress(t)
@@ -123,7 +125,7 @@ func (s *shop) resume(t *testing.T, place int, binary string, flags ...string) {
 func (c *cluster) applied(t *testing.T, place int) uint64 {
 	t.Helper()
 	status, err := c.Node(place).Status(t.Context())
-	must(t, err)
+	assert.Must(t, err)
 	return status.AppliedIndex
 }
 

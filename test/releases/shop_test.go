@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -62,7 +63,7 @@ func openShop(t *testing.T, c *cluster) *shop {
 	s.apiKey = c.ok(t, "POST /v1/admin/tenants/shop/keys", admin, object{})["secret"].(string)
 	var err error
 	s.held, err = s.lock("held", "first", time.Hour)
-	must(t, err)
+	assert.Must(t, err)
 	return s
 }
 
@@ -210,7 +211,7 @@ func (s *shop) wantAllKept(t *testing.T) {
 	t.Helper()
 	for _, j := range s.jobs {
 		for round := range j.rounds.Load() {
-			must(t, j.kept(j.key(round)))
+			assert.Must(t, j.kept(j.key(round)))
 		}
 		t.Logf("%s: %d kept", j.name, j.rounds.Load())
 	}
@@ -219,7 +220,7 @@ func (s *shop) wantAllKept(t *testing.T) {
 // wantLockHeld ends the lock that was taken first.
 func (s *shop) wantLockHeld(t *testing.T) {
 	t.Helper()
-	must(t, s.finish("held", s.held))
+	assert.Must(t, s.finish("held", s.held))
 }
 
 // eventually waits for a condition, unless the load has failed.

@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/listeners"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // logOfEndedListener starts a listener's request, calls end while it waits, and returns what the node has logged as a warning.
@@ -41,11 +42,11 @@ func logOfEndedListener(t *testing.T, end func(g *apitest.Gateway, hangUp func()
 
 func TestListenerThatHangsUpIsNoFailure(t *testing.T) {
 	t.Parallel()
-	wantEqual(t, "the log", logOfEndedListener(t, func(_ *apitest.Gateway, hangUp func()) { hangUp() }), "")
+	assert.Equal(t, "the log", logOfEndedListener(t, func(_ *apitest.Gateway, hangUp func()) { hangUp() }), "")
 }
 
 func TestListenerThatTheNodeCutsOffIsLogged(t *testing.T) {
 	t.Parallel()
 	log := logOfEndedListener(t, func(g *apitest.Gateway, _ func()) { g.Server.Pipeline.Drain() })
-	wantContains(t, "the log", log, "code=busy")
+	assert.Contains(t, "the log", log, "code=busy")
 }

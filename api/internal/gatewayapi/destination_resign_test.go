@@ -8,6 +8,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestResigningWithoutATimeWaitsForLevel10(t *testing.T) {
@@ -23,7 +24,7 @@ func TestResigningWithoutATimeWaitsForLevel10(t *testing.T) {
 
 	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level10, Version: "0.10.0"})
 	for _, body := range bodies {
-		wantEqual(t, "resigns after "+body, apitest.Ask[types.Source](t, g, "POST", "/v1/sources", body).Resigns, true)
+		assert.Equal(t, "resigns after "+body, apitest.Ask[types.Source](t, g, "POST", "/v1/sources", body).Resigns, true)
 	}
 	for _, provider := range []string{"twilio", "square"} {
 		body := `{"provider":"` + provider + `","name":"laptop","raw":true,"callbackUrl":"listener","resignSecret":"a"}`
@@ -46,5 +47,5 @@ func TestResignSecretThatLooksWrongGetsAWarning(t *testing.T) {
 		}
 	}
 	corrected := apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"resignSecret":"whsec_a"}`)
-	wantEqual(t, "the warning after the correction", corrected.ResignWarning, "")
+	assert.Equal(t, "the warning after the correction", corrected.ResignWarning, "")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const fannedSource = "/v1/sources/src_stripe_default"
@@ -35,7 +36,7 @@ func TestEntriesOfABatchAreBoundedByTheirWork(t *testing.T) {
 	for i := range fsm.MaxDestinations - 2 {
 		apitest.Ask[types.Destination](t, g, "POST", fannedSource+"/destinations", fmt.Sprintf(`{"name":"d%d","callbackUrl":"https://b.example"}`, i))
 	}
-	wantEqual(t, "events in one entry with ten destinations",
+	assert.Equal(t, "events in one entry with ten destinations",
 		gatewayapi.EntryOf(g.Node.Directory(), calls), fsm.MaxEntryWork/(fsm.MaxDestinations-1))
 }
 
@@ -52,9 +53,9 @@ func TestDestinationIsNoSource(t *testing.T) {
 		t.Fatalf("destinations = %+v, want two", source.Destinations)
 	}
 	billing := source.Destinations[1]
-	wantEqual(t, "queued events of billing", billing.Delivery.Queued, 1)
-	wantEqual(t, "signing secret of billing", billing.SigningSecret, "")
-	wantEqual(t, "queued events in the source's histogram", source.Histogram.Buckets[0].Queued, 1)
+	assert.Equal(t, "queued events of billing", billing.Delivery.Queued, 1)
+	assert.Equal(t, "signing secret of billing", billing.SigningSecret, "")
+	assert.Equal(t, "queued events in the source's histogram", source.Histogram.Buckets[0].Queued, 1)
 	if source.Intake.LastAcceptedAt.IsZero() {
 		t.Error("lastAcceptedAt of the source is zero, want the time of the webhook")
 	}
@@ -90,7 +91,7 @@ func TestWrongDestinationsAreRefused(t *testing.T) {
 		{old, "PATCH", fannedSource, `{"eventTypes":["a"]}`, problem.UpgradePending, "eventTypes"},
 	} {
 		doc := apitest.WantProblem(t, apitest.Call(t, c.g.Server, c.method, c.target, c.body, apitest.AsTenant(c.g.Key)), c.kind)
-		wantContains(t, fmt.Sprintf("problem of %s %s %s", c.method, c.target, c.body), doc, c.words)
+		assert.Contains(t, fmt.Sprintf("problem of %s %s %s", c.method, c.target, c.body), doc, c.words)
 	}
 }
 
@@ -122,10 +123,10 @@ func TestUnmatchedEventHasNoPayloadByDefault(t *testing.T) {
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "other"))
 	event := "/v1/events/" + g.Events()[0].ID.String()
 	e := apitest.Ask[types.Event](t, g, "GET", event, "")
-	wantEqual(t, "unmatched", e.Unmatched, true)
-	wantEqual(t, "payloadForm", e.PayloadForm, "none")
+	assert.Equal(t, "unmatched", e.Unmatched, true)
+	assert.Equal(t, "payloadForm", e.PayloadForm, "none")
 	doc := apitest.WantProblem(t, apitest.Call(t, g.Server, "POST", event+"/replay", "", apitest.AsTenant(g.Key)), problem.Conflict)
-	wantContains(t, "problem of the replay", doc, "metadata_only")
+	assert.Contains(t, "problem of the replay", doc, "metadata_only")
 }
 
 func TestUnmatchedEventIsListedAndReplayed(t *testing.T) {
@@ -138,18 +139,18 @@ func TestUnmatchedEventIsListedAndReplayed(t *testing.T) {
 	if len(found) != 1 {
 		t.Fatalf("unmatched events = %+v, want one", found)
 	}
-	wantEqual(t, "unmatched", found[0].Unmatched, true)
-	wantEqual(t, "status of the unmatched event", found[0].Status, "ignored")
-	wantEqual(t, "destination of the unmatched event", found[0].Destination, "")
+	assert.Equal(t, "unmatched", found[0].Unmatched, true)
+	assert.Equal(t, "status of the unmatched event", found[0].Status, "ignored")
+	assert.Equal(t, "destination of the unmatched event", found[0].Destination, "")
 
 	event := "/v1/events/" + found[0].EventID
 	doc := apitest.WantProblem(t, apitest.Call(t, g.Server, "POST", event+"/replay", "", apitest.AsTenant(g.Key)), problem.Conflict)
-	wantContains(t, "problem of a replay that no destination takes", doc, "eventTypes")
+	assert.Contains(t, "problem of a replay that no destination takes", doc, "eventTypes")
 
 	billing := fannedSource + "/destinations/billing"
 	apitest.Ask[struct{}](t, g, "PATCH", billing, `{"eventTypes":[]}`)
 	replay := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"status":"unmatched"}`)
-	wantEqual(t, "replayed events", replay.Replayed, 1)
+	assert.Equal(t, "replayed events", replay.Replayed, 1)
 	got := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events?destination=billing", "").Events
 	if len(got) != 1 || got[0].Status != "queued" {
 		t.Errorf("events of billing = %+v, want one that is queued", got)
@@ -158,9 +159,9 @@ func TestUnmatchedEventIsListedAndReplayed(t *testing.T) {
 	apitest.Ask[struct{}](t, g, "POST", event+"/ignore", "")
 	apitest.Ask[struct{}](t, g, "DELETE", billing, "")
 	e := apitest.Ask[types.Event](t, g, "GET", event, "")
-	wantEqual(t, "destination after its deletion", e.Destination, "billing")
-	wantEqual(t, "unmatched after the deletion", e.Unmatched, false)
-	wantContains(t, "payload after the deletion", string(e.Payload), "evt_2")
+	assert.Equal(t, "destination after its deletion", e.Destination, "billing")
+	assert.Equal(t, "unmatched after the deletion", e.Unmatched, false)
+	assert.Contains(t, "payload after the deletion", string(e.Payload), "evt_2")
 }
 
 func TestDestinationHasItsOwnHeaders(t *testing.T) {
@@ -169,13 +170,13 @@ func TestDestinationHasItsOwnHeaders(t *testing.T) {
 	made := apitest.Ask[types.Destination](t, g, "POST", fannedSource+"/destinations",
 		`{"name":"crm","callbackUrl":"https://crm.example","headers":{"X-Api-Key":"a-key-of-the-crm"},"timeoutSeconds":30}`)
 	source := apitest.Ask[types.Source](t, g, "GET", fannedSource, "")
-	wantEqual(t, "number of the destination's headers", len(made.HeaderNames), 1)
-	wantEqual(t, "timeoutSeconds of the destination", made.TimeoutSeconds, 30)
-	wantEqual(t, "number of the source's headers", len(source.HeaderNames), 0)
+	assert.Equal(t, "number of the destination's headers", len(made.HeaderNames), 1)
+	assert.Equal(t, "timeoutSeconds of the destination", made.TimeoutSeconds, 30)
+	assert.Equal(t, "number of the source's headers", len(source.HeaderNames), 0)
 
 	moved := apitest.Ask[types.Destination](t, g, "PATCH", fannedSource+"/destinations/crm", `{"callbackUrl":"https://other.example"}`)
-	wantEqual(t, "number of headers after the move", len(moved.HeaderNames), 0)
-	wantEqual(t, "number of cleared headers", len(moved.ClearedHeaders), 1)
+	assert.Equal(t, "number of headers after the move", len(moved.HeaderNames), 0)
+	assert.Equal(t, "number of cleared headers", len(moved.ClearedHeaders), 1)
 }
 
 // TestFullDestinationStopsNoBatch: the batch needs several log entries, and one destination is already full in the first.
@@ -206,6 +207,6 @@ func TestFullDestinationIsNamed(t *testing.T) {
 		g.Post(t, apitest.StripeRoute, apitest.StripeEvent(fmt.Sprint("evt_", i), "invoice.paid"))
 	}
 	doc := apitest.WantProblem(t, g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_9", "invoice.paid")), problem.EventsFull)
-	wantContains(t, "problem of a webhook for the full destination", doc, "billing")
+	assert.Contains(t, "problem of a webhook for the full destination", doc, "billing")
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_10", "order.made")), 200, apitest.AcceptedReceipt)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // asWhom returns the two callers that can reach a tenant's events: its API key, and the admin token.
@@ -30,9 +31,9 @@ func TestReplayEvent(t *testing.T) {
 		w := apitest.Call(t, n.Server, "POST", who.path+"/events/"+n.Events["g1"].ID.String()+"/replay", "", who.credentials)
 		apitest.WantBody(t, w, 200, `{"ok":true,"changed":1}`)
 		e := n.Machine.Event(1, n.Events["g1"].ID)
-		wantEqual(t, "status after the replay", e.Status, fsm.EventQueued)
-		wantEqual(t, "time of the next attempt", e.NextAtMs, n.NowMs)
-		wantEqual(t, "attempts in the new schedule", e.ScheduleAttempts, 0)
+		assert.Equal(t, "status after the replay", e.Status, fsm.EventQueued)
+		assert.Equal(t, "time of the next attempt", e.NextAtMs, n.NowMs)
+		assert.Equal(t, "attempts in the new schedule", e.ScheduleAttempts, 0)
 		if !strings.HasPrefix(e.Replay, "rpl_") || len(e.Replay) < 20 {
 			t.Errorf("nonce of the replay = %q, want at least 20 characters that begin with rpl_", e.Replay)
 		}
@@ -49,13 +50,13 @@ func wantAudited(t *testing.T, n *apitest.EventNode, w *httptest.ResponseRecorde
 		role = "admin"
 	}
 	e := entries[len(entries)-1]
-	wantEqual(t, "audited actor", e.Actor, by)
-	wantEqual(t, "audited role", e.Role, role)
-	wantEqual(t, "audited request id", e.RequestID, w.Header().Get(apitest.RequestIDHeader))
-	wantEqual(t, "audited address", e.Address, "192.0.2.1")
-	wantEqual(t, "audited action", e.Action, action)
-	wantEqual(t, "audited target", e.Target, n.Events[first].ID.String())
-	wantEqual(t, "audited changes", fmt.Sprint(e.Changes), fmt.Sprintf("[{tenant  ten_1} {events  %d}]", events))
+	assert.Equal(t, "audited actor", e.Actor, by)
+	assert.Equal(t, "audited role", e.Role, role)
+	assert.Equal(t, "audited request id", e.RequestID, w.Header().Get(apitest.RequestIDHeader))
+	assert.Equal(t, "audited address", e.Address, "192.0.2.1")
+	assert.Equal(t, "audited action", e.Action, action)
+	assert.Equal(t, "audited target", e.Target, n.Events[first].ID.String())
+	assert.Equal(t, "audited changes", fmt.Sprint(e.Changes), fmt.Sprintf("[{tenant  ten_1} {events  %d}]", events))
 }
 
 func TestIgnoreEvent(t *testing.T) {
@@ -69,7 +70,7 @@ func TestIgnoreEvent(t *testing.T) {
 			wantAudited(t, n, w, who.name, "event.ignore", name, 1)
 		}
 		ignored := n.List(t, "?status=ignored")
-		wantEqual(t, "ignored events", ignored.IDs(), "i1 d1 g1 s2")
+		assert.Equal(t, "ignored events", ignored.IDs(), "i1 d1 g1 s2")
 	}
 }
 
@@ -93,10 +94,10 @@ func TestEventsThatDoNotChange(t *testing.T) {
 			{"s1", "ignore", "the event is already processed"},
 		} {
 			doc := apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", who.path+"/events/"+n.Events[c.event].ID.String()+"/"+c.change, "", who.credentials), problem.Conflict)
-			wantContains(t, "problem of the "+c.change+" of "+c.event, doc, c.words)
+			assert.Contains(t, "problem of the "+c.change+" of "+c.event, doc, c.words)
 		}
 	}
-	wantEqual(t, "entries in the audit log", apitest.ReadAudit(t, n.Server, "").Total, before)
+	assert.Equal(t, "entries in the audit log", apitest.ReadAudit(t, n.Server, "").Total, before)
 }
 
 // TestReplaysAreLimited: all keys of a tenant share one limit. A replay by a filter counts as ten replays of one event.
@@ -118,9 +119,9 @@ func TestReplaysAreLimited(t *testing.T) {
 			credentials = apitest.AsAdmin
 		}
 		w := apitest.Call(t, n.Server, "POST", target, `{}`, credentials)
-		wantEqual(t, "Retry-After of "+target, w.Header().Get("Retry-After"), "1")
+		assert.Equal(t, "Retry-After of "+target, w.Header().Get("Retry-After"), "1")
 		doc := apitest.WantProblem(t, w, problem.RateLimited)
-		wantContains(t, "problem of "+target, doc, "10 replay requests per second for single events, or 1 per second with a filter;")
+		assert.Contains(t, "problem of "+target, doc, "10 replay requests per second for single events, or 1 per second with a filter;")
 	}
 	apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", "/v1/admin/tenants/other/events/"+n.Foreign.ID.String()+"/replay", "", apitest.AsAdmin), problem.Conflict)
 	if w := apitest.Call(t, n.Server, "POST", "/v1/events/"+n.Events["g1"].ID.String()+"/ignore", "", apitest.AsTenant(n.Key)); w.Code != 200 {

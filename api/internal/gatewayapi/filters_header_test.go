@@ -8,6 +8,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func postOfShop(t *testing.T, g *apitest.Gateway, id, shop string) {
@@ -54,7 +55,7 @@ func TestSearchNamesAHeader(t *testing.T) {
 		for _, e := range apitest.Ask[types.FoundEvents](t, g, "GET", "/v1/event-search?payloadContains="+strings.Replace(query, "v1=", "v1%3D", 1), "").Events {
 			ids = append(ids, e.ID)
 		}
-		wantEqual(t, query, strings.Join(ids, " "), want)
+		assert.Equal(t, query, strings.Join(ids, " "), want)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const destinationsPath = fannedSource + "/destinations"
@@ -51,7 +52,7 @@ func TestListenersAndURLsExcludeEachOther(t *testing.T) {
 	for _, url := range []string{"listener", "https://a.example"} {
 		apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"headers":{"X-Api-Key":"secret"}}`)
 		changed := apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"callbackUrl":"`+url+`"}`)
-		wantEqual(t, "headers that the change to "+url+" clears", fmt.Sprint(changed.ClearedHeaders, changed.HeaderNames), "[X-Api-Key] []")
+		assert.Equal(t, "headers that the change to "+url+" clears", fmt.Sprint(changed.ClearedHeaders, changed.HeaderNames), "[X-Api-Key] []")
 	}
 }
 
@@ -81,12 +82,12 @@ func TestWaitingListenersAreBounded(t *testing.T) {
 			go func() { statuses <- apitest.Call(t, g.Server, "POST", path, "", apitest.AsTenant(g.Key)).Code }()
 		}
 		synctest.Wait()
-		wantEqual(t, "connected", apitest.Ask[types.Source](t, g, "GET", fannedSource, "").Delivery.ListenerConnected, true)
+		assert.Equal(t, "connected", apitest.Ask[types.Source](t, g, "GET", fannedSource, "").Delivery.ListenerConnected, true)
 		wantRefusal(t, g, "POST", path, `{}`, problem.Busy, "too many listeners")
 		claim := apitest.Call(t, g.Server, "POST", "/v1/record", `{"scope":"s","key":"k"}`, apitest.AsTenant(g.Key))
-		wantEqual(t, "the status of a claim", claim.Code, 200)
+		assert.Equal(t, "the status of a claim", claim.Code, 200)
 		for range limit {
-			wantEqual(t, "the status after the wait", <-statuses, 200)
+			assert.Equal(t, "the status after the wait", <-statuses, 200)
 		}
 	})
 }
@@ -108,7 +109,7 @@ func TestResignSecretIsChecked(t *testing.T) {
 		t.Errorf("the new source is %s", body)
 	}
 	apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"raw":true,"resignSecret":"whsec_a"}`)
-	wantEqual(t, "resigns after the removal", apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"resignSecret":""}`).Resigns, false)
+	assert.Equal(t, "resigns after the removal", apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"resignSecret":""}`).Resigns, false)
 }
 
 func TestOwnPayloadReachesOneDestinationEachTime(t *testing.T) {
@@ -127,7 +128,7 @@ func TestOwnPayloadReachesOneDestinationEachTime(t *testing.T) {
 		isSigned := g.Stored(t, e).Headers.Get("Stripe-Signature") != ""
 		got[fmt.Sprintf("%s %s, test %t, signed %t", e.Destination, e.Status, e.Synthetic, isSigned)]++
 	}
-	wantEqual(t, "events", fmt.Sprint(got), "map[billing queued, test true, signed false:2 default queued, test false, signed true:1]")
+	assert.Equal(t, "events", fmt.Sprint(got), "map[billing queued, test true, signed false:2 default queued, test false, signed true:1]")
 }
 
 func TestTemporaryDestinationIsLeftOutAndGoesWithItsSource(t *testing.T) {
@@ -137,10 +138,10 @@ func TestTemporaryDestinationIsLeftOutAndGoesWithItsSource(t *testing.T) {
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "order.made"))
 
 	wantRefusal(t, g, "DELETE", fannedSource, "", problem.Conflict, "undelivered event")
-	wantEqual(t, "events after the refusal", len(g.Events()), 2)
-	wantEqual(t, "ignored events", apitest.Ask[types.IgnoredEvents](t, g, "POST", "/v1/ignores", `{"provider":"stripe"}`).Matched, 1)
+	assert.Equal(t, "events after the refusal", len(g.Events()), 2)
+	assert.Equal(t, "ignored events", apitest.Ask[types.IgnoredEvents](t, g, "POST", "/v1/ignores", `{"provider":"stripe"}`).Matched, 1)
 	apitest.Ask[types.Done](t, g, "DELETE", fannedSource, "")
-	wantEqual(t, "events after the deletion", len(g.Events()), 1)
+	assert.Equal(t, "events after the deletion", len(g.Events()), 1)
 }
 
 // `syllecta apply` tries everything in a dry run, before it makes the source raw.
@@ -150,7 +151,7 @@ func TestDryRunOfResignSecretAllowsForTheSourcesChange(t *testing.T) {
 	for dryRun, want := range map[bool]int{true: 200, false: 400} {
 		body := fmt.Sprintf(`{"dryRun":%t,"tenant":"demo","destination":`+
 			`{"provider":"stripe","name":"app","callbackUrl":"https://a.example","resignSecret":"whsec_a"}}`, dryRun)
-		wantEqual(t, body, apitest.Call(t, g.Server, "POST", "/v1/admin/setup", body, apitest.AsAdmin).Code, want)
+		assert.Equal(t, body, apitest.Call(t, g.Server, "POST", "/v1/admin/setup", body, apitest.AsAdmin).Code, want)
 	}
 }
 
@@ -162,14 +163,14 @@ func TestUpgradeKeepsEarlierCopiesListed(t *testing.T) {
 	addListenerDestination(t, g, "listen_new")
 	const ofAdmin = "/v1/admin/tenants/demo/sources/src_stripe_default/destinations"
 	w := apitest.Call(t, g.Server, "POST", ofAdmin, `{"name":"listen_admin","callbackUrl":"listener"}`, apitest.AsAdmin)
-	wantEqual(t, "status", w.Code, 201)
+	assert.Equal(t, "status", w.Code, 201)
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "order.made"))
 
 	page := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events", "")
 	if len(page.Events) != 2 {
 		t.Fatalf("got %d events, want the original and the copy of listen_old", len(page.Events))
 	}
-	wantEqual(t, "the listed copy", page.Events[0].Destination, "listen_old")
+	assert.Equal(t, "the listed copy", page.Events[0].Destination, "listen_old")
 }
 
 func TestListsShowCopiesOnlyOnRequest(t *testing.T) {
@@ -184,10 +185,10 @@ func TestListsShowCopiesOnlyOnRequest(t *testing.T) {
 		if len(found) != 1 {
 			t.Fatalf("%q lists %d events, want 1", query, len(found))
 		}
-		wantEqual(t, query+" lists the copy", found[0].Destination == "listen_a", wantCopy)
+		assert.Equal(t, query+" lists the copy", found[0].Destination == "listen_a", wantCopy)
 	}
 	found := apitest.Ask[types.FoundEvents](t, g, "GET", "/v1/event-search?payloadContains=evt_1", "")
-	wantEqual(t, "events that a search finds", len(found.Events), 1)
+	assert.Equal(t, "events that a search finds", len(found.Events), 1)
 }
 
 func TestReplayToTemporaryDestination(t *testing.T) {
@@ -203,8 +204,8 @@ func TestReplayToTemporaryDestination(t *testing.T) {
 	wantRefusal(t, g, "POST", "/v1/replays", `{"id":"evt_1"}`, problem.InvalidField, "toDestination")
 	wantRefusal(t, g, "POST", "/v1/replays", `{"toDestination":"listen_b"}`, problem.NotFound, "listen_a")
 	one := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"toDestination":"listen_a","id":"evt_1"}`)
-	wantEqual(t, "replayed by id", one.Replayed, 1)
+	assert.Equal(t, "replayed by id", one.Replayed, 1)
 	rest := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"toDestination":"listen_a","missingOnly":true}`)
-	wantEqual(t, "missing webhooks", rest.Matched, 1)
-	wantEqual(t, "copies", len(apitest.Ask[types.EventPage](t, g, "GET", "/v1/events?destination=listen_a", "").Events), 2)
+	assert.Equal(t, "missing webhooks", rest.Matched, 1)
+	assert.Equal(t, "copies", len(apitest.Ask[types.EventPage](t, g, "GET", "/v1/events?destination=listen_a", "").Events), 2)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestReplayEndsAPause(t *testing.T) {
@@ -47,7 +48,7 @@ func TestReplayEndsAPause(t *testing.T) {
 				t.Errorf("the pauses of %v have ended; want that of the event's destination: %t", resumed, c.resumes)
 			}
 			if c.resumes && name != "to the destination" {
-				wantEqual(t, "changed and replayed events in the response", done.Changed+done.Replayed, 1)
+				assert.Equal(t, "changed and replayed events in the response", done.Changed+done.Replayed, 1)
 			}
 		})
 	}
@@ -97,7 +98,7 @@ func TestPauseAfterFailuresDelaysOnlyRetries(t *testing.T) {
 	listed := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events", "").Events
 	found := apitest.Ask[types.FoundEvents](t, g, "GET", "/v1/event-search?payloadContains=charge", "").Events
 	for _, events := range [][]types.Event{listed, found} {
-		wantEqual(t, "next attempt of the new event", events[0].NextAttemptAt.UnixMilli(), g.Node.NowMs)
-		wantEqual(t, "next attempt of the failed event", events[1].NextAttemptAt.UnixMilli(), untilMs)
+		assert.Equal(t, "next attempt of the new event", events[0].NextAttemptAt.UnixMilli(), g.Node.NowMs)
+		assert.Equal(t, "next attempt of the failed event", events[1].NextAttemptAt.UnixMilli(), untilMs)
 	}
 }

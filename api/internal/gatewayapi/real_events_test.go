@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestEventsOnARealNode follows one event through Raft: it is accepted, fails, and is then listed, replayed, ignored and
@@ -69,5 +70,5 @@ func TestEventsOnARealNode(t *testing.T) {
 			audited = append(audited, entry.Role+" "+entry.Action)
 		}
 	}
-	wantEqual(t, "audited actions", strings.Join(audited, ", "), "admin event.replay, tenant event.ignore")
+	assert.Equal(t, "audited actions", strings.Join(audited, ", "), "admin event.replay, tenant event.ignore")
 }

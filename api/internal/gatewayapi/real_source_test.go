@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -73,9 +74,9 @@ func TestSecretsOnARealNode(t *testing.T) {
 			}
 		}
 	}
-	wantEqual(t, "the backup has the ended signing secret", bytes.Contains(backup.Bytes(), sealed), false)
+	assert.Equal(t, "the backup has the ended signing secret", bytes.Contains(backup.Bytes(), sealed), false)
 	present := n.Directory().Sources(1)[0].SigningSecret
-	wantEqual(t, "the backup has the present signing secret", bytes.Contains(backup.Bytes(), present), true)
+	assert.Equal(t, "the backup has the present signing secret", bytes.Contains(backup.Bytes(), present), true)
 	if !found {
 		t.Errorf("the source %s is in none of %d files", id, len(files))
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -58,12 +59,12 @@ func TestReplayManyEvents(t *testing.T) {
 		requireStatus(t, "replay "+body, w.Code, 200, w.Body.String())
 		return regexp.MustCompile(`,"nextCursor":"[^"]+"`).ReplaceAllString(w.Body.String(), "")
 	}
-	wantEqual(t, "response to the dry run", replay(`{"type":"failing","limit":1199,"dryRun":true}`),
+	assert.Equal(t, "response to the dry run", replay(`{"type":"failing","limit":1199,"dryRun":true}`),
 		`{"ok":true,"matched":1199,"replayed":0,"dryRun":true,"more":true}`)
-	wantEqual(t, "response to the first replay", replay(`{"type":"failing","limit":100}`),
+	assert.Equal(t, "response to the first replay", replay(`{"type":"failing","limit":100}`),
 		`{"ok":true,"matched":100,"replayed":100,"dryRun":false,"more":true}`)
 	before := len(n.Proposed())
-	wantEqual(t, "response to the second replay", replay(`{"type":"failing","limit":1100}`),
+	assert.Equal(t, "response to the second replay", replay(`{"type":"failing","limit":1100}`),
 		`{"ok":true,"matched":1100,"replayed":1100,"dryRun":false}`)
 	var sizes []int
 	nonces := make(map[string]bool)
@@ -79,8 +80,8 @@ func TestReplayManyEvents(t *testing.T) {
 			last = id.Seq
 		}
 	}
-	wantEqual(t, "events in each command", fmt.Sprint(sizes), "[500 500 100]")
-	wantEqual(t, "number of nonces", len(nonces), 1)
+	assert.Equal(t, "events in each command", fmt.Sprint(sizes), "[500 500 100]")
+	assert.Equal(t, "number of nonces", len(nonces), 1)
 }
 
 // TestReplayBreaksOff: once some events are replayed, an error never says that nothing was changed, and never redirects the client.
@@ -92,7 +93,7 @@ func TestReplayBreaksOff(t *testing.T) {
 		fail(n, n.Directory().Source(1, "src_s"), 600)
 		n.Failure = []error{nil, nil, nil, nil, err} // catching up, two listings and the first command succeed
 		doc := apitest.WantProblem(t, apitest.Call(t, n.Server, "POST", "/v1/replays", `{"type":"failing"}`, apitest.AsTenant(n.Key)), problem.OutcomeUnknown)
-		wantContains(t, fmt.Sprintf("problem after %q", err), doc, "at least 500 of 600 events were replayed")
+		assert.Contains(t, fmt.Sprintf("problem after %q", err), doc, "at least 500 of 600 events were replayed")
 		apitest.WantBody(t, apitest.Call(t, n.Server, "POST", "/v1/replays", `{"type":"failing"}`, apitest.AsTenant(n.Key)), 200,
 			`{"ok":true,"matched":100,"replayed":100,"dryRun":false}`)
 	}

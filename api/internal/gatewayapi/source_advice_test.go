@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/gatewayapi"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // detailOf sends a request that must fail, and returns the problem's detail.
@@ -44,7 +45,7 @@ func TestUnknownProviderErrorIsComplete(t *testing.T) {
 			t.Parallel()
 			detail := detailOf(t, gatewayAtLevel9(t, nil), c.path, c.body)
 			for _, want := range c.want {
-				wantContains(t, "detail", detail, want)
+				assert.Contains(t, "detail", detail, want)
 			}
 		})
 	}
@@ -68,12 +69,12 @@ func TestAdviceForAStandardSecretWorks(t *testing.T) {
 			g := gatewayAtLevel9(t, nil)
 			source := func(secret string) string { return `{"provider":"standardwebhooks","secrets":["` + secret + `"]}` }
 			detail := detailOf(t, g, demoAsAdmin+"/sources", source(c.shown))
-			wantContains(t, "detail", detail, c.advice)
-			wantEqual(t, "the detail for an unrelated secret", detailOf(t, g, demoAsAdmin+"/sources", source("!")), detail)
+			assert.Contains(t, "detail", detail, c.advice)
+			assert.Equal(t, "the detail for an unrelated secret", detailOf(t, g, demoAsAdmin+"/sources", source("!")), detail)
 
 			made := apitest.Ask[types.Source](t, g, "POST", "/v1/sources", source(c.follow(c.shown)))
-			wantEqual(t, "warning", made.Secrets[0].Warning, "")
-			wantEqual(t, "status", sendStandard(t, g, made.IngressPath, key), 200)
+			assert.Equal(t, "warning", made.Secrets[0].Warning, "")
+			assert.Equal(t, "status", sendStandard(t, g, made.IngressPath, key), 200)
 		})
 	}
 }
@@ -83,7 +84,7 @@ func TestLiteralKeyThatIsBase64GetsTheAdviceAsAWarning(t *testing.T) {
 	t.Parallel()
 	g := gatewayAtLevel9(t, nil)
 	made := apitest.Ask[types.Source](t, g, "POST", "/v1/sources", `{"provider":"standardwebhooks","secrets":["`+senderSecret+`"]}`)
-	wantContains(t, "warning", made.Secrets[0].Warning, "enter whsec_ followed by the base64 of that text")
+	assert.Contains(t, "warning", made.Secrets[0].Warning, "enter whsec_ followed by the base64 of that text")
 }
 
 // sendStandard sends a webhook that is signed with the bytes of key, as Standard Webhooks describes. It returns the status.
@@ -114,9 +115,9 @@ func TestDropsEqualContentMirrorsTheServer(t *testing.T) {
 					}
 					value := map[string]string{"hmac": hexMAC(body), "token": senderSecret}[proof]
 					w := apitest.Call(t, g.Server, "POST", senderRoute, body, "X-Proof: "+value, "X-Id: "+event)
-					wantEqual(t, "status", w.Code, 200)
+					assert.Equal(t, "status", w.Code, 200)
 				}
-				wantEqual(t, "DropsEqualContent of "+options+" with "+dedupe, made.DropsEqualContent(), len(g.Events()) == 1)
+				assert.Equal(t, "DropsEqualContent of "+options+" with "+dedupe, made.DropsEqualContent(), len(g.Events()) == 1)
 			}
 		}
 	}
@@ -140,13 +141,13 @@ func TestBackofficeExplainsDeduplicationByContent(t *testing.T) {
 			b := apitest.SignedIn(t, g.Server, g.Key)
 			add := apitest.SourcePages + "/new?provider=" + c.provider
 			hasControl := strings.Contains(b.Send("GET", add, nil).Body.String(), `name="dedupe" value="off"`)
-			wantEqual(t, "the form has the control", hasControl, c.provider == "generic")
+			assert.Equal(t, "the form has the control", hasControl, c.provider == "generic")
 
 			page := b.Submit(add, "secret=canary&callbackUrl=https://shop.example/in"+c.form, 200)
-			wantEqual(t, "the page has the notice", strings.Contains(page, notice), c.notice)
-			wantEqual(t, "the page names the flag", strings.Contains(page, "--dedupe off"), c.notice)
+			assert.Equal(t, "the page has the notice", strings.Contains(page, notice), c.notice)
+			assert.Equal(t, "the page names the flag", strings.Contains(page, "--dedupe off"), c.notice)
 			sources := apitest.Ask[types.SourceList](t, g, "GET", "/v1/sources", "").Sources
-			wantEqual(t, "dedupe", sources[len(sources)-1].Dedupe, c.dedupe)
+			assert.Equal(t, "dedupe", sources[len(sources)-1].Dedupe, c.dedupe)
 		})
 	}
 }

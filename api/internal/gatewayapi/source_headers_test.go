@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // wantHeaders decrypts the headers of the newest source or destination.
@@ -56,8 +57,8 @@ func TestHeadersAndTimeout(t *testing.T) {
 			} {
 				w := apitest.Call(t, s, "PATCH", path, c.body, apitest.AsTenant(key))
 				body := w.Body.String()
-				wantEqual(t, "status of PATCH "+c.body, w.Code, 200)
-				wantContains(t, "response to PATCH "+c.body, body, c.shows)
+				assert.Equal(t, "status of PATCH "+c.body, w.Code, 200)
+				assert.Contains(t, "response to PATCH "+c.body, body, c.shows)
 				if strings.Contains(body, "canary") {
 					t.Errorf("response to PATCH %s = %s, want no header's value in it", c.body, body)
 				}
@@ -76,7 +77,7 @@ func TestWrongHeadersAndTimeouts(t *testing.T) {
 		for _, c := range [][3]string{{"PATCH", "/src_1", "{"}, {"POST", "", `{"provider":"github","name":"new",`}} {
 			doc := apitest.WantProblem(t, apitest.Call(t, s, c[0], apitest.SourcesPath+c[1], c[2]+fields+"}", apitest.AsTenant(key)), kind)
 			name := fmt.Sprintf("problem of %s %.80s", c[0], fields)
-			wantContains(t, name, doc, want)
+			assert.Contains(t, name, doc, want)
 			if strings.Contains(doc, "canary") {
 				t.Errorf("%s = %s, want no header's value in it", name, doc)
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // gatewayForListeners is at Level10. It must be called in a synctest bubble.
@@ -157,12 +158,12 @@ func TestOwnPayloadsForProductionAreAudited(t *testing.T) {
 		g := gatewayForListeners(t)
 		addListenerDestination(t, g, "listen_a")
 		apitest.Ask[types.TestEvent](t, g, "POST", destinationsPath+"/listen_a/test", payload)
-		wantEqual(t, "entries after a test of a laptop", auditedActions(t, g, "destination.test"), 0)
+		assert.Equal(t, "entries after a test of a laptop", auditedActions(t, g, "destination.test"), 0)
 
 		for range 100 { // more than the burst of a tenant's changes
 			apitest.Ask[types.TestEvent](t, g, "POST", destinationsPath+"/default/test", payload)
 		}
-		wantEqual(t, "entries after tests of production", auditedActions(t, g, "destination.test"), 1)
+		assert.Equal(t, "entries after tests of production", auditedActions(t, g, "destination.test"), 1)
 	})
 }
 
@@ -177,7 +178,7 @@ func TestCrashLoopOfListenersDoesNotDelayOtherChanges(t *testing.T) {
 		}
 		wantRefusal(t, listener, "POST", destinationsPath, `{"name":"listen_a","callbackUrl":"listener"}`, problem.RateLimited, "temporary")
 		apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"maxPerSecond":5}`)
-		wantEqual(t, "entries", auditedActions(t, g, "destination.create"), 1)
+		assert.Equal(t, "entries", auditedActions(t, g, "destination.create"), 1)
 	})
 }
 
@@ -189,7 +190,7 @@ func TestAuditDoesNotRejectATestWithALongType(t *testing.T) {
 		event := fmt.Appendf(nil, `{"id":"evt_1","type":%q}`, strings.Repeat("ä", fsm.MaxEventTypeBytes))
 		payload := fmt.Sprintf(`{"body":%q}`, base64.StdEncoding.EncodeToString(event))
 		apitest.Ask[types.TestEvent](t, g, "POST", destinationsPath+"/default/test", payload)
-		wantEqual(t, "entries", auditedActions(t, g, "destination.test"), 1)
+		assert.Equal(t, "entries", auditedActions(t, g, "destination.test"), 1)
 	})
 }
 

@@ -24,6 +24,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const (
@@ -188,15 +189,15 @@ func TestMistakeInHMACIsExplained(t *testing.T) {
 		t.Run(c.sender.name+" "+c.mistake, func(t *testing.T) {
 			t.Parallel()
 			g := c.sender.gateway(t, c.mistake, senderSecret)
-			wantEqual(t, "status", c.sender.send(t, g).Code, 400)
+			assert.Equal(t, "status", c.sender.send(t, g).Code, 400)
 			got := onlyRefusal(t, g)
-			wantEqual(t, "reason", got.Reason, c.reason)
-			wantEqual(t, "option", got.Option, c.option)
-			wantContains(t, "text", got.Text, c.text)
-			wantContains(t, "text", got.Text, c.option)
+			assert.Equal(t, "reason", got.Reason, c.reason)
+			assert.Equal(t, "option", got.Option, c.option)
+			assert.Contains(t, "text", got.Text, c.text)
+			assert.Contains(t, "text", got.Text, c.option)
 
 			apitest.Ask[types.Source](t, g, "PATCH", senderSource, `{"options":`+string(c.sender.options(t, "{}"))+`}`)
-			wantEqual(t, "status with the right options", c.sender.send(t, g).Code, 200)
+			assert.Equal(t, "status with the right options", c.sender.send(t, g).Code, 200)
 		})
 	}
 }
@@ -207,8 +208,8 @@ func TestWrongSecretIsNotBlamedOnAnOption(t *testing.T) {
 		g := sender.gateway(t, "{}", "another secret")
 		sender.send(t, g)
 		got := onlyRefusal(t, g)
-		wantEqual(t, sender.name+": option", got.Option, "")
-		wantContains(t, sender.name+": text", got.Text, "the signature matches no secret")
+		assert.Equal(t, sender.name+": option", got.Option, "")
+		assert.Contains(t, sender.name+": text", got.Text, "the signature matches no secret")
 	}
 }
 
@@ -218,8 +219,8 @@ func TestLateWebhookIsNotBlamedOnAnOption(t *testing.T) {
 		g := mux.gateway(t, "{}", senderSecret)
 		apitest.Call(t, g.Server, "POST", senderRoute, senderBody, mux.headers(g.Server.Config.Now().Add(-age))...)
 		got := onlyRefusal(t, g)
-		wantEqual(t, "option", got.Option, "")
-		wantEqual(t, "text", got.Text, "the signature is valid, but its timestamp is outside the tolerance")
+		assert.Equal(t, "option", got.Option, "")
+		assert.Equal(t, "text", got.Text, "the signature is valid, but its timestamp is outside the tolerance")
 	}
 }
 
@@ -228,7 +229,7 @@ func TestScannerIsNotBlamedOnAnOption(t *testing.T) {
 	g := goCardless.gateway(t, "{}", senderSecret)
 	goCardless.send(t, g)
 	apitest.Call(t, g.Server, "POST", senderRoute, "{}")
-	wantEqual(t, "text", onlyRefusal(t, g).Text, "no signature")
+	assert.Equal(t, "text", onlyRefusal(t, g).Text, "no signature")
 }
 
 func TestMissingHMACOptionIsExplained(t *testing.T) {
@@ -236,7 +237,7 @@ func TestMissingHMACOptionIsExplained(t *testing.T) {
 	g := apitest.NewGateway(t, nil)
 	g.AddSource(t, fsm.Source{Provider: "generic"}, senderSecret)
 	goCardless.send(t, g)
-	wantEqual(t, "option", onlyRefusal(t, g).Option, "hmac")
+	assert.Equal(t, "option", onlyRefusal(t, g).Option, "hmac")
 }
 
 // wireForm returns a response's status, headers and body, without the request's id.
@@ -256,10 +257,10 @@ func wireForm(t *testing.T, w *httptest.ResponseRecorder) string {
 func TestSenderLearnsNothingAboutAMistake(t *testing.T) {
 	t.Parallel()
 	want := wireForm(t, goCardless.send(t, goCardless.gateway(t, "{}", "another secret")))
-	wantContains(t, "the response to a wrong secret", want, `"the signature matches no secret of the source, or it is too old; nothing was accepted"`)
+	assert.Contains(t, "the response to a wrong secret", want, `"the signature matches no secret of the source, or it is too old; nothing was accepted"`)
 	for _, c := range hmacMistakes {
 		got := wireForm(t, c.sender.send(t, c.sender.gateway(t, c.mistake, senderSecret)))
-		wantEqual(t, "the response to "+c.sender.name+" with "+c.mistake, got, want)
+		assert.Equal(t, "the response to "+c.sender.name+" with "+c.mistake, got, want)
 	}
 }
 
@@ -272,7 +273,7 @@ func TestMistakeIsInTheWarningAndTheBackoffice(t *testing.T) {
 	const text = "the signature is in base64; set hmac.encoding to base64"
 	apitest.WantWarnings(t, g.Server, "/v1/warnings", apitest.AsTenant(g.Key),
 		"error source_refusing: generic/default has rejected 3 webhooks, and accepted none since: "+text)
-	wantEqual(t, "refusing.option", apitest.Ask[types.Source](t, g, "GET", senderSource, "").Intake.Refusing.Option, "hmac.encoding")
+	assert.Equal(t, "refusing.option", apitest.Ask[types.Source](t, g, "GET", senderSource, "").Intake.Refusing.Option, "hmac.encoding")
 
 	b := apitest.SignedIn(t, g.Server, fakenode.AdminToken)
 	b.Want(b.Send("GET", apitest.SourcePages, nil), 200, html.EscapeString(text))
@@ -282,7 +283,7 @@ func TestMistakeIsInTheWarningAndTheBackoffice(t *testing.T) {
 	apitest.Ask[types.Source](t, g, "PATCH", senderSource, `{"options":`+string(wooCommerce.options(t, "{}"))+`}`)
 	wooCommerce.send(t, g)
 	page := b.Send("GET", apitest.SourcePages+"/src_generic_default", nil).Body.String()
-	wantEqual(t, "the page asks for a change after the correction", strings.Contains(page, "Change the options"), false)
+	assert.Equal(t, "the page asks for a change after the correction", strings.Contains(page, "Change the options"), false)
 }
 
 func TestNextMistakeReplacesACorrectedOne(t *testing.T) {
@@ -291,13 +292,13 @@ func TestNextMistakeReplacesACorrectedOne(t *testing.T) {
 	for range 5 {
 		workOS.send(t, g)
 	}
-	wantEqual(t, "the first option", onlyRefusal(t, g).Option, "hmac.separator")
+	assert.Equal(t, "the first option", onlyRefusal(t, g).Option, "hmac.separator")
 
 	apitest.Ask[types.Source](t, g, "PATCH", senderSource, `{"options":`+string(workOS.options(t, `{"timestampFormat":null}`))+`}`)
 	workOS.send(t, g)
 	got := onlyRefusal(t, g)
-	wantEqual(t, "the second option", got.Option, "hmac.timestampFormat")
-	wantEqual(t, "count", got.Count, 6)
+	assert.Equal(t, "the second option", got.Option, "hmac.timestampFormat")
+	assert.Equal(t, "count", got.Count, 6)
 }
 
 func TestVariedRequestsShareOneRowWithoutTheirContent(t *testing.T) {
@@ -306,8 +307,8 @@ func TestVariedRequestsShareOneRowWithoutTheirContent(t *testing.T) {
 	for _, value := range []string{"canary", "canary=" + hexMAC(""), "t=canary,v1=" + hexMAC(""), base64MAC(""), strings.Repeat("canary,", 1_000)} {
 		apitest.Call(t, g.Server, "POST", senderRoute, senderBody, "Webhook-Signature: "+value)
 		rows := g.Server.Facts().Refusals
-		wantEqual(t, "rows", len(rows), 1)
+		assert.Equal(t, "rows", len(rows), 1)
 		kept := fmt.Sprint(rows, onlyRefusal(t, g))
-		wantEqual(t, "a part of the request is in "+kept, strings.Contains(kept, "canary"), false)
+		assert.Equal(t, "a part of the request is in "+kept, strings.Contains(kept, "canary"), false)
 	}
 }

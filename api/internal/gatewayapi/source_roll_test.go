@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // rolledAnswer holds the fields of a source that change when its signing secret is rolled.
@@ -77,8 +78,8 @@ func TestRollSigningSecret(t *testing.T) {
 		n, s, key := newSourceNode(t)
 		first := roll(t, s, key, `{"overlapSeconds":0}`).SigningSecret
 		a := roll(t, s, key, body)
-		wantEqual(t, "previousSigningSecretEndsAt in the response to roll "+body, a.PreviousSigningSecretEndsAt, want)
-		wantEqual(t, "previousSigningSecretEndsAt of GET after roll "+body, previousEnds(t, s, key), want)
+		assert.Equal(t, "previousSigningSecretEndsAt in the response to roll "+body, a.PreviousSigningSecretEndsAt, want)
+		assert.Equal(t, "previousSigningSecretEndsAt of GET after roll "+body, previousEnds(t, s, key), want)
 		if a.SigningSecret == first {
 			t.Errorf("signing secret after roll %s = %q, want a new one", body, a.SigningSecret)
 		}
@@ -102,18 +103,18 @@ func TestRollAgain(t *testing.T) {
 	for _, part := range []string{
 		"expires at 2026-11-20T13:00:00.000Z", "overlapSeconds 0", "nothing was changed", `"limit":1`,
 	} {
-		wantContains(t, "problem of a roll during the overlap", doc, part)
+		assert.Contains(t, "problem of a roll during the overlap", doc, part)
 	}
 	wantSigning(t, n, dataKeyOf(t, s, n), second, first)
 	apitest.Call(t, s, "PATCH", apitest.SourcesPath+"/src_1", `{"raw":true}`, apitest.AsTenant(key))
-	wantEqual(t, "end of the previous secret after another change", previousEnds(t, s, key), "2026-11-20T13:00:00.000Z")
+	assert.Equal(t, "end of the previous secret after another change", previousEnds(t, s, key), "2026-11-20T13:00:00.000Z")
 	third := roll(t, s, key, `{"overlapSeconds":0}`).SigningSecret
 	wantSigning(t, n, dataKeyOf(t, s, n), third, "")
-	wantEqual(t, "end of the previous secret after a roll without overlap", previousEnds(t, s, key), "")
+	assert.Equal(t, "end of the previous secret after a roll without overlap", previousEnds(t, s, key), "")
 	fourth := roll(t, s, key, `{"overlapSeconds":60}`).SigningSecret
 	n.Advance(time.Minute)
 	n.Apply()
-	wantEqual(t, "end of the previous secret after the overlap", previousEnds(t, s, key), "")
+	assert.Equal(t, "end of the previous secret after the overlap", previousEnds(t, s, key), "")
 	wantSigning(t, n, dataKeyOf(t, s, n), fourth, "")
 	fifth := roll(t, s, key, "").SigningSecret
 	wantSigning(t, n, dataKeyOf(t, s, n), fifth, fourth)
@@ -149,10 +150,10 @@ func TestRollsMalformed(t *testing.T) {
 			{apitest.SourcesPath, apitest.AsTenant(key)}, {"/v1/admin/tenants/demo/sources", apitest.AsAdmin},
 		} {
 			doc := apitest.WantProblem(t, apitest.Call(t, s, "POST", as.under+"/src_1/signing-secret", r.Body, as.credentials), r.Kind)
-			wantContains(t, "problem of "+shortBody(r.Body), doc, r.Detail)
+			assert.Contains(t, "problem of "+shortBody(r.Body), doc, r.Detail)
 		}
 	}
-	wantEqual(t, "number of proposed commands", len(n.Proposed()), before)
+	assert.Equal(t, "number of proposed commands", len(n.Proposed()), before)
 }
 
 // TestRewrapKeepsBothSigningSecrets: both secrets are encrypted under the tenant's data key, and a rewrap changes only how

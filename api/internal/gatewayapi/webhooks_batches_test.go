@@ -14,6 +14,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/gatewayapi"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const metaSecret = "0123456789abcdef0123456789abcdef"
@@ -39,14 +40,14 @@ func TestOnlyLargeBatchesWaitForEachOther(t *testing.T) {
 	slots := gatewayapi.BatchSlots(g.Server.Gateway)
 	slots.Add(1, 8) // the tenant's half
 
-	wantEqual(t, "status of an ordinary batch", postStatuses(t, g, 3, 100, metaSecret).Code, 200)
+	assert.Equal(t, "status of an ordinary batch", postStatuses(t, g, 3, 100, metaSecret).Code, 200)
 	apitest.WantWebhookProblem(t, postStatuses(t, g, 100, 0, "forged"), problem.InvalidSignature, "invalid signature")
 	apitest.WantWebhookProblem(t, postStatuses(t, g, 100, 0, metaSecret), problem.Busy, "busy")
 	doc := apitest.WantWebhookProblem(t, postStatuses(t, g, 20, 30_000, metaSecret), problem.Busy, "busy")
-	wantEqual(t, "the refusal names its cause", strings.Contains(doc, "other large batches"), true)
-	wantEqual(t, "stored events", len(g.Events()), 3)
+	assert.Equal(t, "the refusal names its cause", strings.Contains(doc, "other large batches"), true)
+	assert.Equal(t, "stored events", len(g.Events()), 3)
 
 	slots.Add(1, -8)
-	wantEqual(t, "status of a large batch with a free slot", postStatuses(t, g, 65, 0, metaSecret).Code, 200)
-	wantEqual(t, "slots in use afterwards", slots.Held(), 0)
+	assert.Equal(t, "status of a large batch with a free slot", postStatuses(t, g, 65, 0, metaSecret).Code, 200)
+	assert.Equal(t, "slots in use afterwards", slots.Held(), 0)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestOperationIsAnsweredAndCountedAsAlone(t *testing.T) {
@@ -101,9 +102,9 @@ func TestLimitsOfABatch(t *testing.T) {
 	s.Records.LimitTo(1)
 	ops := []string{apitest.NewClaim(0), apitest.NewClaim(1), apitest.NewClaim(2), `{"renew":{` + apitest.HeldName + `}}`}
 	_, codes := apitest.SendBatch(t, s, key, ops...)
-	checkEqual(t, "codes of the first batch", codes, "ok ok rate_limited ok")
+	assert.Equal(t, "codes of the first batch", codes, "ok ok rate_limited ok")
 	_, codes = apitest.SendBatch(t, s, key, ops...) // the address has two tokens left
-	checkEqual(t, "codes of the second batch", codes, "ok ok rate_limited rate_limited")
+	assert.Equal(t, "codes of the second batch", codes, "ok ok rate_limited rate_limited")
 	apitest.WantProblem(t, apitest.Call(t, s, "POST", "/v1/batch", apitest.Operations(ops...), apitest.AsTenant(key)), problem.RateLimited)
 }
 
@@ -128,7 +129,7 @@ func TestRepeatedBatchStaysInDoubt(t *testing.T) {
 	p.FollowerAPI.Config.LeaderWait = time.Minute // a busy machine needs time for the second attempt
 	p.LoseNextResponse(t)
 	results, codes := apitest.SendBatch(t, p.FollowerAPI, p.Key, `{"renew":{`+apitest.HeldName+`}}`, `{"save":`+apitest.HeldResult+`}`, apitest.NewClaim(0))
-	checkEqual(t, "codes", codes, "outcome_unknown ok ok")
-	checkEqual(t, "proposed calls", len(p.Leader.Proposed()), 6)
-	checkContains(t, "result of the claim", string(results[2]), `"locked":true`)
+	assert.Equal(t, "codes", codes, "outcome_unknown ok ok")
+	assert.Equal(t, "proposed calls", len(p.Leader.Proposed()), 6)
+	assert.Contains(t, "result of the claim", string(results[2]), `"locked":true`)
 }

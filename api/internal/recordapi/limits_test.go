@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestPlanLimitsAtTheEdge(t *testing.T) {
@@ -46,7 +47,7 @@ func TestPlanLimitsAtTheEdge(t *testing.T) {
 			"the record's body is larger than the limit of 10 bytes"},
 	} {
 		doc := apitest.WantProblem(t, apitest.Call(t, s, c.method, c.target, c.body, auth), c.kind)
-		checkContains(t, "problem of "+c.method+" "+c.body, doc, c.detail)
+		assert.Contains(t, "problem of "+c.method+" "+c.body, doc, c.detail)
 	}
 	if len(n.Proposed()) != proposed {
 		t.Error("what was refused reached the log")
@@ -69,10 +70,10 @@ func TestPlansDoNotWidenTheNodesLimits(t *testing.T) {
 	n.SetPlan(fsm.Plan{Name: "gold", MaxTTLMs: fsm.MaxTTLMs, MaxBodyBytes: fsm.MaxBodyBytes})
 	doc := apitest.WantProblem(t, apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"k","ttlSeconds":3601}`, apitest.AsTenant(key)),
 		problem.InvalidField)
-	checkContains(t, "problem of a long TTL", doc, "between 1 and 3600")
+	assert.Contains(t, "problem of a long TTL", doc, "between 1 and 3600")
 	doc = apitest.WantProblem(t, apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"k","body":"123456789"}`, apitest.AsTenant(key)),
 		problem.BodyTooLarge)
-	checkContains(t, "problem of a large body", doc, `"limit":10}`)
+	assert.Contains(t, "problem of a large body", doc, `"limit":10}`)
 }
 
 // TestSuspended: no new locks, and everything that was begun can be ended.
@@ -96,7 +97,7 @@ func TestSuspended(t *testing.T) {
 		t.Errorf("headers %v", w.Header())
 	}
 	doc := apitest.WantProblem(t, w, problem.TenantSuspended)
-	checkContains(t, "problem", doc, `"status":403,"detail":"the tenant gets no new locks and records, but can complete those `+
+	assert.Contains(t, "problem", doc, `"status":403,"detail":"the tenant gets no new locks and records, but can complete those `+
 		`it has; nothing was changed","code":"tenant_suspended"`)
 	held := func(i int, members string) string {
 		return fmt.Sprintf(`{"scope":"s","key":"held%d","token":%q%s}`, i, tokens[i], members)
@@ -118,7 +119,7 @@ func TestSuspended(t *testing.T) {
 		request := c.method + " " + c.target + " " + c.body
 		w := apitest.Call(t, s, c.method, c.target, c.body, auth)
 		checkStatus(t, request, w, 200)
-		checkContains(t, "response to "+request, w.Body.String(), c.answer)
+		assert.Contains(t, "response to "+request, w.Body.String(), c.answer)
 	}
 	apitest.WantProblem(t, apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"unclaimed","body":1}`, auth), problem.TenantSuspended)
 	apitest.Call(t, s, "PATCH", "/v1/admin/tenants/demo", `{"status":"active"}`, apitest.AsAdmin)

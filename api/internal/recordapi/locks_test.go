@@ -21,6 +21,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestLockBatch(t *testing.T) {
@@ -146,7 +147,7 @@ func TestLockSessionAuthenticates(t *testing.T) {
 		if p := l.Authenticate(c.key); p == nil || p.Code != c.want.Code {
 			t.Errorf("Authenticate(%q) = %v, want %s", c.key, p, c.want.Code)
 		}
-		checkEqual(t, "KeyIsGood after the refused key "+c.key, l.KeyIsGood(), false)
+		assert.Equal(t, "KeyIsGood after the refused key "+c.key, l.KeyIsGood(), false)
 	}
 	n.Lead()
 	apitest.WantLocks(t, l, "invalid_api_key", apitest.LockOp(recordapi.LockRead, "k"))

@@ -17,6 +17,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // batched counts the claims of all batches, so that each is of a key of its own.
@@ -52,7 +53,7 @@ func TestClaimsAreLimitedByKey(t *testing.T) {
 		t.Errorf("headers %v", w.Header())
 	}
 	doc := apitest.WantProblem(t, w, problem.RateLimited)
-	checkContains(t, "problem", doc, `"status":429`)
+	assert.Contains(t, "problem", doc, `"status":429`)
 	if want := `"retryAfterMs":500,"limit":2}`; !strings.HasSuffix(doc, want) {
 		t.Errorf("problem = %s, want it to end with %s", doc, want)
 	}

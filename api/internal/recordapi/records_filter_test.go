@@ -15,6 +15,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // newChargedNode has a failed charge of 20 November. All others are of the 21st. "twice" and "again" were taken over from <w1>.
@@ -109,7 +110,7 @@ func TestFilteredListsAreBounded(t *testing.T) {
 				Body: []byte(strings.Repeat("1", c.bodyBytes)), TTLMs: 60_000})
 		}
 		body := apitest.Call(t, s, "GET", "/v1/records?status=402&scope="+scope, "", apitest.AsTenant(key)).Body.String()
-		checkContains(t, "list of the scope "+scope, body, c.want, `"completed":[],"cursor":`)
+		assert.Contains(t, "list of the scope "+scope, body, c.want, `"completed":[],"cursor":`)
 	}
 }
 
@@ -149,8 +150,8 @@ func TestRecordPage(t *testing.T) {
 		t.Errorf("the address of an earlier release: %d %s", w.Code, w.Header())
 	}
 	for _, w := range []string{b.Send("GET", twice, nil).Body.String(), b.Send("GET", twice+"&ask=forget", nil, "Syllecta-Poll: main").Body.String()} {
-		checkLacks(t, "page with a masked result", w, "ada@")
-		checkContains(t, "page with a masked result", w, "&#34;amount&#34;:</i> 12", `unmasked=true">Show them`)
+		assert.Lacks(t, "page with a masked result", w, "ada@")
+		assert.Contains(t, "page with a masked result", w, "&#34;amount&#34;:</i> 12", `unmasked=true">Show them`)
 	}
 	b.Want(b.Send("GET", twice+"&unmasked=true", nil), 200, "ada@example.com", "Mask them", "The previous holder was &lt;w1&gt; (fence 10995116277", "locked 01:00:07).")
 
@@ -164,6 +165,6 @@ func TestRecordPage(t *testing.T) {
 	for _, link := range links {
 		w := b.Send("GET", html.UnescapeString(link[1]), nil)
 		b.Want(w, 200, "Completed", "<dt>Expires</dt>")
-		checkLacks(t, "page "+link[1], w.Body.String(), "<script>")
+		assert.Lacks(t, "page "+link[1], w.Body.String(), "<script>")
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -47,7 +48,7 @@ func TestGuide(t *testing.T) {
 			"Cache-Control":          "no-store",
 			"X-Content-Type-Options": "nosniff",
 		} {
-			checkEqual(t, name, h.Get(name), want)
+			assert.Equal(t, name, h.Get(name), want)
 		}
 		if h.Get("Syllecta-Index") == "" {
 			t.Error("Syllecta-Index is missing, want the index of the log entry")
@@ -91,7 +92,7 @@ func TestLockCalls(t *testing.T) {
 	if len(grant.Token) != 32 {
 		t.Fatalf("token = %q, want 32 characters", grant.Token)
 	}
-	checkEqual(t, "fingerprint", grant.Fingerprint, "f")
+	assert.Equal(t, "fingerprint", grant.Fingerprint, "f")
 	again := apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"k","owner":"me"}`, auth)
 	if !strings.Contains(again.Body.String(), grant.Token) {
 		t.Fatalf("the owner does not get its lock again: %s", again.Body)
@@ -127,7 +128,7 @@ func TestStrictPreference(t *testing.T) {
 		t.Errorf("headers: %v", w.Header())
 	}
 	doc := apitest.WantProblem(t, w, problem.InProgress)
-	checkContains(t, "problem", doc, `"status":409`)
+	assert.Contains(t, "problem", doc, `"status":409`)
 	if want := `"retryAfterMs":1500,"cached":false,"locked":false,"leaseRemainingMs":0}`; !strings.HasSuffix(doc, want) {
 		t.Errorf("problem = %s, want it to end with %s", doc, want)
 	}
@@ -212,9 +213,9 @@ func TestBatchAnswerIsBounded(t *testing.T) {
 	if err := json.Unmarshal(w.Body.Bytes(), &answer); err != nil || len(answer.Results) != codec.MaxBatch {
 		t.Fatalf("%d results: %v", len(answer.Results), err)
 	}
-	checkEqual(t, "cached of the first result", answer.Results[0].Cached, true)
-	checkEqual(t, "code of the last result but one", answer.Results[codec.MaxBatch-2].Code, problem.BodyTooLarge.Code)
-	checkEqual(t, "locked of the last result", answer.Results[codec.MaxBatch-1].Locked, true)
+	assert.Equal(t, "cached of the first result", answer.Results[0].Cached, true)
+	assert.Equal(t, "code of the last result but one", answer.Results[codec.MaxBatch-2].Code, problem.BodyTooLarge.Code)
+	assert.Equal(t, "locked of the last result", answer.Results[codec.MaxBatch-1].Locked, true)
 	if size := w.Body.Len(); size > pipeline.MaxBatchBodyBytes+codec.MaxBatch*1024 {
 		t.Errorf("the answer has %d bytes", size)
 	}
@@ -234,8 +235,8 @@ func TestOwners(t *testing.T) {
 	}
 	for i, c := range n.Proposed() {
 		claim := c.Command.(fsm.Claim)
-		checkEqual(t, fmt.Sprintf("owner of claim %d", i), claim.Owner, want[i])
-		checkEqual(t, fmt.Sprintf("tenant of claim %d", i), claim.ID.Tenant, 1)
+		assert.Equal(t, fmt.Sprintf("owner of claim %d", i), claim.Owner, want[i])
+		assert.Equal(t, fmt.Sprintf("tenant of claim %d", i), claim.ID.Tenant, 1)
 		if claim.Token.IsZero() {
 			t.Errorf("token of claim %d is zero, want a random one", i)
 		}
@@ -323,13 +324,13 @@ func TestDoubtfulClaimIsRepeated(t *testing.T) {
 		return w.Body.String(), claims
 	}
 	answer, claims := post(cluster.ErrOutcomeUnknown)
-	checkContains(t, "response after one unknown outcome", answer, `"locked":true`)
+	assert.Contains(t, "response after one unknown outcome", answer, `"locked":true`)
 	if len(claims) != 2 || claims[0] != claims[1] {
 		t.Errorf("proposed claims = %+v, want the same claim twice", claims)
 	}
 	answer, claims = post(cluster.ErrOutcomeUnknown, cluster.ErrBusy)
-	checkContains(t, "response after an unknown outcome and a full queue", answer, problem.OutcomeUnknown.Code)
-	checkEqual(t, "attempts after an unknown outcome and a full queue", len(claims), 2)
+	assert.Contains(t, "response after an unknown outcome and a full queue", answer, problem.OutcomeUnknown.Code)
+	assert.Equal(t, "attempts after an unknown outcome and a full queue", len(claims), 2)
 	unknown := cluster.ErrOutcomeUnknown
 	answer, claims = post(slices.Repeat([]error{unknown}, 100)...)
 	if !strings.Contains(answer, problem.OutcomeUnknown.Code) || len(claims) < 2 {
@@ -357,7 +358,7 @@ func TestDoubtfulResultIsRepeated(t *testing.T) {
 		n.Failure, n.Calls = []error{cluster.ErrOutcomeUnknown}, nil
 		w := apitest.Call(t, s, c.method, "/v1/record", c.body, apitest.AsTenant(key))
 		request := c.method + " " + c.body
-		checkEqual(t, "proposals of "+request, len(n.Proposed()), c.proposals)
+		assert.Equal(t, "proposals of "+request, len(n.Proposed()), c.proposals)
 		if c.want == nil {
 			checkStatus(t, request, w, 200)
 		} else {
@@ -405,8 +406,8 @@ func TestListRecords(t *testing.T) {
 		body := w.Body.String()
 		what := "list /v1/records" + tt.query
 		checkStatus(t, what, w, 200)
-		checkEqual(t, "records in the "+what, strings.Count(body, `{"scope":`), len(tt.want))
-		checkLacks(t, what, body, "cursor", "token", "foreign")
+		assert.Equal(t, "records in the "+what, strings.Count(body, `{"scope":`), len(tt.want))
+		assert.Lacks(t, what, body, "cursor", "token", "foreign")
 		for _, part := range tt.want {
 			if !strings.Contains(body, part) {
 				t.Errorf("%q: %s has no %s", tt.query, body, part)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestOldDestinationsDoNotAffectNewOnes changes a source's destination while an attempt is in flight.
@@ -43,9 +44,9 @@ func TestOldDestinationsDoNotAffectNewOnes(t *testing.T) {
 			o.advance(10 * time.Second)
 			o.waitStatus(first, fsm.EventProcessed)
 			state := stateOf(w, s)
-			expect(t, "requests to the new destination", len(rc.got()), 2)
-			expect(t, "PausedUntilMs", state.PausedUntilMs, 0)
-			expect(t, "Disabled", o.Directory().SourceByID(s.ID).Disabled, false)
+			assert.Equal(t, "requests to the new destination", len(rc.got()), 2)
+			assert.Equal(t, "PausedUntilMs", state.PausedUntilMs, 0)
+			assert.Equal(t, "Disabled", o.Directory().SourceByID(s.ID).Disabled, false)
 		})
 	}
 }
@@ -100,9 +101,9 @@ func TestWhichChangesEndAPause(t *testing.T) {
 				o.waitStatus(id, fsm.EventProcessed)
 			} else {
 				state := stateOf(w, s)
-				expect(t, "breaker", state.Breaker, "open")
-				expect(t, "PausedUntilMs", state.PausedUntilMs, noon2026+600_000)
-				expect(t, "attempts of the waiting event", o.event(id).Attempts, 0)
+				assert.Equal(t, "breaker", state.Breaker, "open")
+				assert.Equal(t, "PausedUntilMs", state.PausedUntilMs, noon2026+600_000)
+				assert.Equal(t, "attempts of the waiting event", o.event(id).Attempts, 0)
 			}
 		})
 	}
@@ -125,5 +126,5 @@ func TestHoldThatOnlyTheDestinationSaw(t *testing.T) {
 	o.apply(fsm.HoldDeliveries{})
 	term.notify(o.TakeGrownQueues(false), before, o.Directory())
 	term.running.Wait()
-	expect(t, "status of the event", o.event(id).Status, fsm.EventProcessed)
+	assert.Equal(t, "status of the event", o.event(id).Status, fsm.EventProcessed)
 }

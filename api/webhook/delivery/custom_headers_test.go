@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestCustomHeadersArrive(t *testing.T) {
@@ -30,7 +31,7 @@ func TestCustomHeadersArrive(t *testing.T) {
 	e := o.waitAttempts(o.accept(s, "e"), 1)
 	h := <-got
 	sent := fmt.Sprint(h["X-Api-Key"], h["Authorization"], h["Syllecta-Original-X-Api-Key"])
-	expect(t, "X-Api-Key, Authorization and Syllecta-Original-X-Api-Key", sent, "[plain words] [Bearer a:b] [123]")
+	assert.Equal(t, "X-Api-Key, Authorization and Syllecta-Original-X-Api-Key", sent, "[plain words] [Bearer a:b] [123]")
 	want := "Location: " + elsewhereURL + "\n[redacted] is unknown"
 	if answer, err := o.key().Open(AnswerPurpose(e.ID), []byte(e.Kept[0].Answer)); string(answer) != want {
 		t.Errorf("answer = %q (error %v), want %q", answer, err, want)
@@ -86,8 +87,8 @@ func TestTimeoutOfADestination(t *testing.T) {
 			if len(kept) != 1 {
 				t.Fatalf("attempts = %+v, want one", kept)
 			}
-			expect(t, "LatencyMs", kept[0].LatencyMs, want)
-			expect(t, "error of the attempt", kept[0].Error, failedTimeout)
+			assert.Equal(t, "LatencyMs", kept[0].LatencyMs, want)
+			assert.Equal(t, "error of the attempt", kept[0].Error, failedTimeout)
 		})
 	}
 }
@@ -127,7 +128,7 @@ func TestLongTimeoutsLeaveRoom(t *testing.T) {
 		began := time.Now()
 		s.stop()
 		synctest.Wait()
-		expect(t, "attempts in flight after stepping down", s.inFlight.Load(), 0)
+		assert.Equal(t, "attempts in flight after stepping down", s.inFlight.Load(), 0)
 		if took := time.Since(began); took > 0 {
 			t.Errorf("stepping down took %v, want no time", took)
 		}

@@ -9,6 +9,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -308,7 +309,7 @@ func TestIgnoringAnEventInAnOutageKeepsTheOrderOfTheOthers(t *testing.T) {
 			sent := s.sentEvents()
 			s.apply(fsm.IgnoreEvents{Tenant: tenantID, Events: s.good[:1]})
 			time.Sleep(2 * time.Second)
-			expect(t, "the next request", fmt.Sprint(sent()), "[good2]")
+			assert.Equal(t, "the next request", fmt.Sprint(sent()), "[good2]")
 		})
 	}
 }

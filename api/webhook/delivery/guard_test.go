@@ -13,6 +13,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func newTestGuard(t testing.TB, allowed ...string) *Guard {
@@ -306,9 +307,9 @@ func FuzzCallbackURL(f *testing.F) {
 		if err != nil {
 			t.Fatalf("%q is taken, and cannot be parsed: %v", raw, err)
 		}
-		expect(t, "scheme of the accepted URL "+raw, u.Scheme, "https")
-		expect(t, "user of the accepted URL "+raw, u.User, nil)
-		expect(t, "fragment of the accepted URL "+raw, u.Fragment, "")
+		assert.Equal(t, "scheme of the accepted URL "+raw, u.Scheme, "https")
+		assert.Equal(t, "user of the accepted URL "+raw, u.User, nil)
+		assert.Equal(t, "fragment of the accepted URL "+raw, u.Fragment, "")
 		host := strings.TrimSuffix(u.Hostname(), ".")
 		if a, err := netip.ParseAddr(host); err == nil {
 			if !isPublic(a.Unmap()) {
@@ -409,7 +410,7 @@ func TestGuardChecksTheDialledAddress(t *testing.T) {
 	if names.questions.Load() < 2 {
 		t.Error("the name was not asked for again")
 	}
-	expect(t, "connections to the inner server", reached.Load(), 0)
+	assert.Equal(t, "connections to the inner server", reached.Load(), 0)
 }
 
 func TestRefusalOfHTTPNamesTheSetting(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -241,7 +242,7 @@ func TestPlainServerBehindHTTPS(t *testing.T) {
 	start(t, o, nil)
 	s := o.source("default", strings.Replace(url, "http:", "https:", 1), nil)
 	e := o.waitAttempts(o.accept(s, "evt_1"), 1)
-	expect(t, "error of the attempt", e.Kept[0].Error, failedTLS)
+	assert.Equal(t, "error of the attempt", e.Kept[0].Error, failedTLS)
 }
 
 func TestNobodyListens(t *testing.T) {
@@ -250,7 +251,7 @@ func TestNobodyListens(t *testing.T) {
 	start(t, o, nil)
 	s := o.source("default", "http://"+testcluster.FreeAddress(t), nil)
 	e := o.waitAttempts(o.accept(s, "evt_1"), 1)
-	expect(t, "error of the attempt", e.Kept[0].Error, failedRefused)
+	assert.Equal(t, "error of the attempt", e.Kept[0].Error, failedRefused)
 }
 
 // TestProxyOfTheEnvironmentIsNotUsed is not parallel: it changes the environment.
@@ -270,8 +271,8 @@ func TestProxyOfTheEnvironmentIsNotUsed(t *testing.T) {
 	rc, url := newReceiver(t)
 	start(t, o, nil)
 	o.waitStatus(o.accept(o.source("default", url, nil), "evt_1"), fsm.EventProcessed)
-	expect(t, "requests through the proxy", proxied.Load(), 0)
-	expect(t, "requests to the destination", len(rc.got()), 1)
+	assert.Equal(t, "requests through the proxy", proxied.Load(), 0)
+	assert.Equal(t, "requests to the destination", len(rc.got()), 1)
 }
 
 // goroutines returns the stacks of goroutines that run code of this package or of its requests, other than tests' own.
@@ -305,9 +306,9 @@ func TestRunLeavesNothing(t *testing.T) {
 		o.waitStatus(o.accept(live, fmt.Sprint("evt_", i)), fsm.EventProcessed)
 		<-arrived
 	}
-	expect(t, "requests", len(rc.got()), 3)
+	assert.Equal(t, "requests", len(rc.got()), 3)
 	stop()
-	expect(t, "state after the worker has ended", w.Destination(dead), DestinationState{Breaker: "closed"})
+	assert.Equal(t, "state after the worker has ended", w.Destination(dead), DestinationState{Breaker: "closed"})
 	waitFor(t, "nothing is left", func() bool { return len(goroutines()) == 0 })
 	for _, id := range hung {
 		if e := o.event(id); e.Attempts != 0 || e.Status != fsm.EventQueued {
@@ -317,6 +318,6 @@ func TestRunLeavesNothing(t *testing.T) {
 	close(release)
 	run(t, w, o) // the next leader makes them again
 	for _, id := range hung {
-		expect(t, "attempts", o.waitStatus(id, fsm.EventProcessed).Attempts, 1)
+		assert.Equal(t, "attempts", o.waitStatus(id, fsm.EventProcessed).Attempts, 1)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // gathered returns the values of counters and gauges by name and label.
@@ -72,5 +73,5 @@ func TestMetrics(t *testing.T) {
 			t.Errorf("%s after stepping down = %v, want 0", name, got)
 		}
 	}
-	expect(t, "requests", len(rc.got()), 1)
+	assert.Equal(t, "requests", len(rc.got()), 1)
 }

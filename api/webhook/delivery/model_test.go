@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // handlerFunc is a destination that sees only the provider's id of each event.
@@ -365,9 +366,9 @@ func TestTurnedAwayEventsUseNoRetryForTheLengthOfTheSchedule(t *testing.T) {
 			s.down.Store(true)
 			s.send(1, "good", "a")
 			time.Sleep(10 * time.Minute)
-			expect(t, "used attempts after 10 minutes", s.event(s.good[0]).ScheduleAttempts, 0)
+			assert.Equal(t, "used attempts after 10 minutes", s.event(s.good[0]).ScheduleAttempts, 0)
 			time.Sleep(20 * time.Minute)
-			expect(t, "status after 30 minutes", s.event(s.good[0]).Status, fsm.EventFailed)
+			assert.Equal(t, "status after 30 minutes", s.event(s.good[0]).Status, fsm.EventFailed)
 		})
 	}
 	play(t, "429 beside good events", 429, schedule, func(t *testing.T, s *scene) {
@@ -376,7 +377,7 @@ func TestTurnedAwayEventsUseNoRetryForTheLengthOfTheSchedule(t *testing.T) {
 			s.send(1, "good", "a")
 			time.Sleep(10 * time.Second)
 		}
-		expect(t, "dead letters", s.count(fsm.EventFailed), 1)
+		assert.Equal(t, "dead letters", s.count(fsm.EventFailed), 1)
 	})
 }
 
@@ -389,7 +390,7 @@ func TestOutageMakesFewDeadLetters(t *testing.T) {
 			s.down.Store(true)
 			s.send(50, "good", "a")
 			time.Sleep(10 * time.Minute)
-			expect(t, "dead letters", s.count(fsm.EventFailed), 0)
+			assert.Equal(t, "dead letters", s.count(fsm.EventFailed), 0)
 		})
 	}
 }

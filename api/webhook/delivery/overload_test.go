@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // numbersOf returns the numbers with which scene.send ends the ids, each only for its first attempt.
@@ -139,7 +140,7 @@ func TestOrderOfABacklogAfterAFailure(t *testing.T) {
 			s.send(1, "bad", "a")
 			time.Sleep(c.after)
 			s.orderKey = c.key
-			expect(t, "order", s.queueBacklog(t), c.want)
+			assert.Equal(t, "order", s.queueBacklog(t), c.want)
 		})
 	}
 }
@@ -164,16 +165,16 @@ func TestDeliveriesOfOldEventsEndAnOverload(t *testing.T) {
 	play(t, "in the middle of a backlog", hang, configure, func(t *testing.T, s *scene) {
 		timeOut(s)
 		deliver(s, enoughOld-2)
-		expect(t, "order", s.queueBacklog(t), "[10 1 9 2 3 4 5 6 7 8]")
+		assert.Equal(t, "order", s.queueBacklog(t), "[10 1 9 2 3 4 5 6 7 8]")
 	})
 	play(t, "a relapse doubles their number", hang, configure, func(t *testing.T, s *scene) {
 		timeOut(s)
 		deliver(s, enoughOld)
 		timeOut(s)
 		deliver(s, enoughOld)
-		expect(t, "order", s.queueBacklog(t), alternating)
+		assert.Equal(t, "order", s.queueBacklog(t), alternating)
 		deliver(s, enoughOld)
-		expect(t, "order after twice as many", s.queueBacklog(t), oldestFirst)
+		assert.Equal(t, "order after twice as many", s.queueBacklog(t), oldestFirst)
 	})
 	play(t, "a time without timeouts clears the relapses", hang, configure, func(t *testing.T, s *scene) {
 		timeOut(s)
@@ -182,6 +183,6 @@ func TestDeliveriesOfOldEventsEndAnOverload(t *testing.T) {
 		time.Sleep(overloadTimeouts * AttemptTimeout)
 		timeOut(s)
 		deliver(s, enoughOld)
-		expect(t, "order", s.queueBacklog(t), oldestFirst)
+		assert.Equal(t, "order", s.queueBacklog(t), oldestFirst)
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -44,10 +45,10 @@ func TestPoolLeavesASlotToEachDestination(t *testing.T) {
 			s.close()
 		}
 		for _, b := range []budget{p.own, p.shared, p.memory, p.largeMemory} {
-			expect(t, name+": free amount of a budget", b.free, b.size)
-			expect(t, name+": destinations that hold some of a budget", len(b.destinations), 0)
-			expect(t, name+": tenants that hold some of a budget", len(b.tenants), 0)
-			expect(t, name+": open slots", p.open, 0)
+			assert.Equal(t, name+": free amount of a budget", b.free, b.size)
+			assert.Equal(t, name+": destinations that hold some of a budget", len(b.destinations), 0)
+			assert.Equal(t, name+": tenants that hold some of a budget", len(b.tenants), 0)
+			assert.Equal(t, name+": open slots", p.open, 0)
 		}
 	}
 }

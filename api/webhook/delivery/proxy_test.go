@@ -23,6 +23,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const proxyPassword, proxyAuthorization = "s3cret", "Basic bm9kZTpzM2NyZXQ="
@@ -159,7 +160,7 @@ func TestDeliveriesThroughAProxy(t *testing.T) {
 				if !strings.Contains(c.url, r.Host) {
 					t.Errorf("host at the destination = %s, want that of %s", r.Host, c.url)
 				}
-				expect(t, "Proxy-Authorization at the destination", r.Header.Get("Proxy-Authorization"), "")
+				assert.Equal(t, "Proxy-Authorization at the destination", r.Header.Get("Proxy-Authorization"), "")
 				http.Error(w, "an inner service", http.StatusConflict)
 			}), strings.HasPrefix(c.url, "https"))
 			mock := &mockProxy{to: destination.Listener.Addr().String(), response: c.response}
@@ -185,10 +186,10 @@ func TestDeliveriesThroughAProxy(t *testing.T) {
 			if c.failure == "" {
 				wantStatus = http.StatusConflict
 			}
-			expect(t, "status code of the attempt", a.StatusCode, wantStatus)
-			expect(t, "error of the attempt", a.Error, c.failure)
-			expect(t, "stored answer", a.Answer, "")
-			expect(t, "status of the event", e.StatusIn(o.Directory()), fsm.EventQueued)
+			assert.Equal(t, "status code of the attempt", a.StatusCode, wantStatus)
+			assert.Equal(t, "error of the attempt", a.Error, c.failure)
+			assert.Equal(t, "stored answer", a.Answer, "")
+			assert.Equal(t, "status of the event", e.StatusIn(o.Directory()), fsm.EventQueued)
 			mock.mu.Lock()
 			defer mock.mu.Unlock()
 			if c.target == "" && len(mock.targets) > 0 {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // watchOrder fails the test if a first attempt begins while an earlier one of its key has not ended. It returns the function that
@@ -129,6 +130,6 @@ func TestOnlyItsOwnChangesWakeADestination(t *testing.T) {
 		s.outbox.source("new", s.source.CallbackURL, nil)
 		s.delivered(time.Second)
 		synctest.Wait()
-		expect(t, "reads of another destination's queue", reads()[quiet.ID]-before[quiet.ID], 0)
+		assert.Equal(t, "reads of another destination's queue", reads()[quiet.ID]-before[quiet.ID], 0)
 	})
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestTraceparentIsPassedOn(t *testing.T) {
@@ -29,12 +30,12 @@ func TestTraceparentIsPassedOn(t *testing.T) {
 		"nonsense": false,
 	} {
 		r, _ := request(t, newDelivery(), webhook.Stored{Headers: http.Header{"Traceparent": {value}}, Payload: json.RawMessage(`{}`)})
-		expect(t, value+" is passed on", r.Header.Get("Traceparent") == value, isPassed)
+		assert.Equal(t, value+" is passed on", r.Header.Get("Traceparent") == value, isPassed)
 	}
 
 	custom := http.Header{"Traceparent": {"custom"}}
 	addTrace(custom, http.Header{"Traceparent": {"00" + ids}})
-	expect(t, "a custom header", custom.Get("Traceparent"), "custom")
+	assert.Equal(t, "a custom header", custom.Get("Traceparent"), "custom")
 }
 
 // A day after it arrived, the application's own check accepts a raw delivery, and our signature is still there.
@@ -88,9 +89,9 @@ func TestURLThatIsSignedAfreshHasTheQuery(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect(t, "URL", r.URL.String(), "https://example.com/hooks?portal=1")
+	assert.Equal(t, "URL", r.URL.String(), "https://example.com/hooks?portal=1")
 	_, err = webhook.Accept(hubspot, webhook.Request{Method: r.Method, URL: r.URL.String(), Header: r.Header, Body: sent.Body, ReceivedAt: noon})
-	expect(t, "the application's error", err, nil)
+	assert.Equal(t, "the application's error", err, nil)
 }
 
 func TestTracestateFollowsTraceparent(t *testing.T) {
@@ -99,14 +100,14 @@ func TestTracestateFollowsTraceparent(t *testing.T) {
 	for traceparent, want := range map[string]string{parent: "a=1,b=2", "nonsense": ""} {
 		sent := http.Header{"Traceparent": {traceparent}, "Tracestate": {"a=1", "b=2"}}
 		r, _ := request(t, newDelivery(), webhook.Stored{Headers: sent, Payload: json.RawMessage(`{}`)})
-		expect(t, "tracestate with "+traceparent, r.Header.Get("Tracestate"), want)
+		assert.Equal(t, "tracestate with "+traceparent, r.Header.Get("Tracestate"), want)
 	}
 
 	sent := http.Header{"Traceparent": {parent}, "Tracestate": {"a=1"}}
 	for name, want := range map[string]string{"Traceparent": "", "Tracestate": "custom"} {
 		custom := http.Header{name: {"custom"}}
 		addTrace(custom, sent)
-		expect(t, "tracestate with a custom "+name, custom.Get("Tracestate"), want)
+		assert.Equal(t, "tracestate with a custom "+name, custom.Get("Tracestate"), want)
 	}
 }
 
@@ -126,7 +127,7 @@ func TestOnlyTemporaryDestinationsLoseProxyHeaders(t *testing.T) {
 		d.source.Parent, d.source.Destination, d.source.CallbackURL, d.source.Raw = "src_0", name, fsm.ListenerURL, true
 		r, _ := request(t, d, webhook.Stored{Headers: sent, Raw: []byte("{}")})
 		lost := slices.DeleteFunc(slices.Sorted(maps.Keys(sent)), func(name string) bool { return r.Header[name] != nil })
-		expect(t, "headers that "+name+" loses", fmt.Sprint(lost), want)
+		assert.Equal(t, "headers that "+name+" loses", fmt.Sprint(lost), want)
 	}
 }
 
@@ -164,7 +165,7 @@ func TestUnsignedDeliveryIsResigned(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = webhook.Accept(application, webhook.Request{Method: r.Method, URL: r.URL.String(), Header: r.Header, Body: body, ReceivedAt: noon})
-		expect(t, name+": the application's error", err, nil)
-		expect(t, name+": the destination's own parameter", r.URL.Query().Get("own"), "1")
+		assert.Equal(t, name+": the application's error", err, nil)
+		assert.Equal(t, name+": the destination's own parameter", r.URL.Query().Get("own"), "1")
 	}
 }

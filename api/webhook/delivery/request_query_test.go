@@ -8,6 +8,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/api/webhook/redact"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func storedWith(q webhook.Query) webhook.Stored {
@@ -35,9 +36,9 @@ func TestQueryReachesTheDestination(t *testing.T) {
 			for range 2 { // an attempt leaves the event as it is
 				r, body := request(t, d, stored)
 				mode := fmt.Sprintf("raw %t: ", raw)
-				expect(t, mode+"query of the URL", r.URL.RawQuery, c.inURL)
-				expect(t, mode+queryHeader, r.Header.Get(queryHeader), c.signed)
-				expect(t, mode+unsignedQueryHeader, r.Header.Get(unsignedQueryHeader), c.unsigned)
+				assert.Equal(t, mode+"query of the URL", r.URL.RawQuery, c.inURL)
+				assert.Equal(t, mode+queryHeader, r.Header.Get(queryHeader), c.signed)
+				assert.Equal(t, mode+unsignedQueryHeader, r.Header.Get(unsignedQueryHeader), c.unsigned)
 				if raw {
 					continue
 				}

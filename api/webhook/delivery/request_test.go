@@ -12,6 +12,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var noon = time.UnixMilli(noon2026)
@@ -42,7 +43,7 @@ func request(t *testing.T, o delivery, stored webhook.Stored) (*http.Request, st
 	if err != nil {
 		t.Fatal(err)
 	}
-	expect(t, "ContentLength", r.ContentLength, int64(len(body)))
+	assert.Equal(t, "ContentLength", r.ContentLength, int64(len(body)))
 	return r, string(body)
 }
 
@@ -75,8 +76,8 @@ func TestNormalisedJSON(t *testing.T) {
 		if want := c.want; body != want {
 			t.Errorf("%s:\n%s\nwant\n%s", name, body, want)
 		}
-		expect(t, name+": Content-Type", r.Header.Get("Content-Type"), "application/json")
-		expect(t, name+": Stripe-Signature", r.Header.Get("Stripe-Signature"), "")
+		assert.Equal(t, name+": Content-Type", r.Header.Get("Content-Type"), "application/json")
+		assert.Equal(t, name+": Stripe-Signature", r.Header.Get("Stripe-Signature"), "")
 	}
 }
 
@@ -135,7 +136,7 @@ func TestRawDelivery(t *testing.T) {
 			t.Errorf("%s is passed on: %q", name, r.Header[name])
 		}
 	}
-	expect(t, "host", r.Host, "example.com")
+	assert.Equal(t, "host", r.Host, "example.com")
 }
 
 // TestSignature has the adapter of Standard Webhooks verify what we send, and compares with the vector that the standard
@@ -188,8 +189,8 @@ func TestKeysOfEventsWithOneProviderID(t *testing.T) {
 	if first := key(laptop, 1); first == key(laptop, 2) {
 		t.Errorf("two events of a temporary destination have the key %q", first)
 	}
-	expect(t, "the default destination's key", key(fsm.DefaultDestination, 1), "generic:shop:77")
-	expect(t, "another permanent destination's key", key("billing", 1), "generic:shop/billing:77")
+	assert.Equal(t, "the default destination's key", key(fsm.DefaultDestination, 1), "generic:shop:77")
+	assert.Equal(t, "another permanent destination's key", key("billing", 1), "generic:shop/billing:77")
 }
 
 func TestIdempotencyKeys(t *testing.T) {
@@ -212,8 +213,8 @@ func TestIdempotencyKeys(t *testing.T) {
 	if a == b {
 		t.Errorf("two long ids both give %q, want different keys", a)
 	}
-	expect(t, "length of the first key", len(a), maxHeaderTextBytes)
-	expect(t, "length of the second key", len(b), maxHeaderTextBytes)
+	assert.Equal(t, "length of the first key", len(a), maxHeaderTextBytes)
+	assert.Equal(t, "length of the second key", len(b), maxHeaderTextBytes)
 }
 
 func TestForwardedHeadersAreBounded(t *testing.T) {
@@ -261,7 +262,7 @@ func FuzzForwardedHeaders(f *testing.F) {
 				t.Errorf("%s = %q, want none", forbidden, h.Get(forbidden))
 			}
 		}
-		expect(t, "Syllecta-Attempt", h.Get("Syllecta-Attempt"), "1")
-		expect(t, "Webhook-Id", h.Get("Webhook-Id"), o.event.ID.String())
+		assert.Equal(t, "Syllecta-Attempt", h.Get("Syllecta-Attempt"), "1")
+		assert.Equal(t, "Webhook-Id", h.Get("Webhook-Id"), o.event.ID.String())
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/purpose"
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // rolledSecret takes the place of signingSecret.
@@ -43,7 +44,7 @@ func verifiedBy(r received, secrets ...string) (good []string) {
 // signedBy returns the secret of each signature of a delivery, in their order.
 func signedBy(t *testing.T, r received) (secrets []string) {
 	t.Helper()
-	expect(t, "signature headers", len(r.header.Values(signatureHeader)), 1)
+	assert.Equal(t, "signature headers", len(r.header.Values(signatureHeader)), 1)
 	for part := range strings.SplitSeq(r.header.Get(signatureHeader), " ") {
 		one := received{r.header.Clone(), r.body}
 		one.header.Set(signatureHeader, part)

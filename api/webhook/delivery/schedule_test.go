@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestDelays(t *testing.T) {
@@ -62,8 +63,8 @@ func TestDecide(t *testing.T) {
 		}
 	}
 	d := decide(source, 0, response{status: 503, retryAfter: time.Hour})
-	expect(t, "wait after a Retry-After of an hour", d.wait, time.Hour)
-	expect(t, "pause after a Retry-After of an hour", d.pause, time.Hour)
+	assert.Equal(t, "wait after a Retry-After of an hour", d.wait, time.Hour)
+	assert.Equal(t, "pause after a Retry-After of an hour", d.pause, time.Hour)
 	if d := decide(source, 0, response{status: 503, retryAfter: time.Millisecond}); d.wait < time.Second {
 		t.Errorf("wait after a Retry-After of 1 ms = %v, want at least 1s", d.wait)
 	}

@@ -4,6 +4,8 @@ import (
 	"sort"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // A change that shortens a wait often does so by reordering events, and the other way round. So the simulations measure both.
@@ -103,6 +105,6 @@ func TestCountOutOfOrder(t *testing.T) {
 		"reversed":        {[]time.Duration{4, 3, 2, 1}, 3},
 		"from either end": {[]time.Duration{2, 4, 6, 5, 3, 1}, 3},
 	} {
-		expect(t, name, countOutOfOrder(c.times), c.want)
+		assert.Equal(t, name, countOutOfOrder(c.times), c.want)
 	}
 }

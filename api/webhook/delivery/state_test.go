@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestDestinationStates has a destination fail and then recover.
@@ -17,9 +18,9 @@ func TestDestinationStates(t *testing.T) {
 	s := o.source("default", url, func(s *fsm.Source) { s.RetryDelaysMs = []int64{60_000, 0, 0, 0, 0, 0, 0} })
 	w := start(t, o, func(w *Worker) { w.cooldown = firstPausePart * time.Hour })
 	fresh := DestinationState{Breaker: "closed"}
-	expect(t, "state before the first event", w.Destination(s), fresh)
+	assert.Equal(t, "state before the first event", w.Destination(s), fresh)
 	o.waitStatus(o.accept(s, "evt_good"), fsm.EventProcessed)
-	expect(t, "state after a delivery", w.Destination(s), fresh)
+	assert.Equal(t, "state after a delivery", w.Destination(s), fresh)
 
 	rc.status.Store(http.StatusNotFound) // which is no matter of the breaker
 	o.waitAttempts(o.accept(s, "evt_404"), 1)
@@ -28,10 +29,10 @@ func TestDestinationStates(t *testing.T) {
 	o.accept(s, "evt_503")
 	waitFor(t, "the breaker opens", func() bool { return w.Destination(s).Breaker == "open" })
 	state := w.Destination(s)
-	expect(t, "FailingSinceMs", state.FailingSinceMs, noon2026)
-	expect(t, "status code of the last failure", state.LastFailure.StatusCode, http.StatusServiceUnavailable)
-	expect(t, "start of the last failure", state.LastFailure.StartedAtMs, noon2026+120_000)
-	expect(t, "error of the last failure", state.LastFailure.Error, "")
+	assert.Equal(t, "FailingSinceMs", state.FailingSinceMs, noon2026)
+	assert.Equal(t, "status code of the last failure", state.LastFailure.StatusCode, http.StatusServiceUnavailable)
+	assert.Equal(t, "start of the last failure", state.LastFailure.StartedAtMs, noon2026+120_000)
+	assert.Equal(t, "error of the last failure", state.LastFailure.Error, "")
 	if left := time.Duration(state.PausedUntilMs-noon2026-120_000) * time.Millisecond; left > time.Hour || left < 59*time.Minute {
 		t.Errorf("rest of the pause = %v, want 59 to 60 minutes", left)
 	}
@@ -77,5 +78,5 @@ func TestNewLeaderInheritsFailure(t *testing.T) {
 	waitFor(t, "the failure is inherited", func() bool { return w.Destination(s).InheritedFailure.StatusCode == http.StatusNotFound })
 
 	o.waitStatus(o.accept(s, "evt_good"), fsm.EventProcessed)
-	expect(t, "state after a delivery", w.Destination(s), DestinationState{Breaker: "closed"})
+	assert.Equal(t, "state after a delivery", w.Destination(s), DestinationState{Breaker: "closed"})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -47,9 +48,9 @@ func playStuck(t *testing.T, name string, script func(*testing.T, watchedScene, 
 		s.elect()
 		s.send(1, "bad", "order.paid")
 		s.deliverFor(4*time.Minute, 10*time.Second)
-		expect(t, "stuck events after two failures", s.stuck().Count, 0)
+		assert.Equal(t, "stuck events after two failures", s.stuck().Count, 0)
 		s.deliverFor(3*time.Minute, 10*time.Second)
-		expect(t, "stuck events after three failures", s.stuck().Count, 1)
+		assert.Equal(t, "stuck events after three failures", s.stuck().Count, 1)
 		script(t, s, s.stuck().Event)
 	})
 }
@@ -66,11 +67,11 @@ func TestOneFailingTypeIsNoticed(t *testing.T) {
 					s.deliverFor(9*interval, interval)
 				}
 				stuck := s.stuck()
-				expect(t, "type", stuck.Type, "order.paid")
-				expect(t, "other types", stuck.OtherTypes, false)
-				expect(t, "since", stuck.SinceMs, noon2026)
+				assert.Equal(t, "type", stuck.Type, "order.paid")
+				assert.Equal(t, "other types", stuck.OtherTypes, false)
+				assert.Equal(t, "since", stuck.SinceMs, noon2026)
 				if status != hang {
-					expect(t, "status", int(stuck.LastFailure.StatusCode), status)
+					assert.Equal(t, "status", int(stuck.LastFailure.StatusCode), status)
 				}
 			})
 		}
@@ -82,33 +83,33 @@ func TestWhatEndsAStuckEvent(t *testing.T) {
 	playStuck(t, "not a new leader", func(t *testing.T, s watchedScene, _ fsm.EventID) {
 		s.deliverFor(9*time.Hour, time.Hour)
 		s.elect()
-		expect(t, "stuck events", s.stuck().Count, 1)
+		assert.Equal(t, "stuck events", s.stuck().Count, 1)
 	})
 	playStuck(t, "not a retry that fails", func(t *testing.T, s watchedScene, id fsm.EventID) {
 		s.retry(id)
-		expect(t, "stuck events", s.stuck().Count, 1)
+		assert.Equal(t, "stuck events", s.stuck().Count, 1)
 	})
 	playStuck(t, "a delivery", func(t *testing.T, s watchedScene, id fsm.EventID) {
 		s.stop()
 		s.badStatus = 200
 		s.elect()
-		expect(t, "stuck events before the retry", s.stuck().Count, 1)
+		assert.Equal(t, "stuck events before the retry", s.stuck().Count, 1)
 		s.retry(id)
-		expect(t, "stuck events", s.stuck().Count, 0)
+		assert.Equal(t, "stuck events", s.stuck().Count, 0)
 	})
 	playStuck(t, "ignoring it", func(t *testing.T, s watchedScene, id fsm.EventID) {
 		s.apply(audited(fsm.IgnoreEvents{Tenant: tenantID, Events: []fsm.EventID{id}}))
-		expect(t, "stuck events", s.stuck().Count, 0)
+		assert.Equal(t, "stuck events", s.stuck().Count, 0)
 	})
 	playStuck(t, "its last attempt", func(t *testing.T, s watchedScene, id fsm.EventID) {
 		testcluster.NotUnderRace(t, "four simulated days take long")
 		s.deliverFor(3*24*time.Hour, time.Hour)
-		expect(t, "stuck events after three days", s.stuck().Count, 1)
+		assert.Equal(t, "stuck events after three days", s.stuck().Count, 1)
 		s.deliverFor(24*time.Hour, time.Hour)
-		expect(t, "status", s.event(id).Status, fsm.EventFailed)
-		expect(t, "stuck events", s.stuck().Count, 0)
+		assert.Equal(t, "status", s.event(id).Status, fsm.EventFailed)
+		assert.Equal(t, "stuck events", s.stuck().Count, 0)
 		s.retry(id)
-		expect(t, "stuck events after a replay has failed", s.stuck().Count, 1)
+		assert.Equal(t, "stuck events after a replay has failed", s.stuck().Count, 1)
 	})
 }
 
@@ -118,10 +119,10 @@ func TestStuckEventsOfSeveralTypes(t *testing.T) {
 		s.send(1, "bad", "order.refunded")
 		s.deliverFor(7*time.Minute, 10*time.Second)
 		stuck := s.stuck()
-		expect(t, "stuck events", stuck.Count, 2)
-		expect(t, "type", stuck.Type, "order.refunded")
-		expect(t, "other types", stuck.OtherTypes, true)
-		expect(t, "since", stuck.SinceMs, noon2026)
+		assert.Equal(t, "stuck events", stuck.Count, 2)
+		assert.Equal(t, "type", stuck.Type, "order.refunded")
+		assert.Equal(t, "other types", stuck.OtherTypes, true)
+		assert.Equal(t, "since", stuck.SinceMs, noon2026)
 	})
 }
 
@@ -138,7 +139,7 @@ func TestStuckEventBehindABacklog(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		watch.run(ctx, s, s.TakeGrownQueues(true))
-		expect(t, "stuck event", watch.of(s.source.ID).Event, id)
-		expect(t, "reads of the queue", s.reads[s.source.ID], 1)
+		assert.Equal(t, "stuck event", watch.of(s.source.ID).Event, id)
+		assert.Equal(t, "reads of the queue", s.reads[s.source.ID], 1)
 	})
 }

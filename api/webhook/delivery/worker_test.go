@@ -22,6 +22,7 @@ import (
 	"github.com/syllecta/syllecta/api/webhook/redact"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // receiver is a tenant's server, which notes what it gets.
@@ -71,15 +72,15 @@ func TestDelivery(t *testing.T) {
 	start(t, o, nil)
 	id := o.accept(s, "evt_theirs")
 	e := o.waitStatus(id, fsm.EventProcessed)
-	expect(t, "attempts", e.Attempts, 1)
+	assert.Equal(t, "attempts", e.Attempts, 1)
 	if len(e.Kept) != 1 {
 		t.Fatalf("kept attempts = %+v, want one", e.Kept)
 	}
-	expect(t, "status code of the attempt", e.Kept[0].StatusCode, 200)
-	expect(t, "error of the attempt", e.Kept[0].Error, "")
-	expect(t, "start of the attempt", e.Kept[0].StartedAtMs, noon2026)
-	expect(t, "form of the payload", e.Form, fsm.PayloadNone)
-	expect(t, "bytes of the payload", len(e.Payload), 0)
+	assert.Equal(t, "status code of the attempt", e.Kept[0].StatusCode, 200)
+	assert.Equal(t, "error of the attempt", e.Kept[0].Error, "")
+	assert.Equal(t, "start of the attempt", e.Kept[0].StartedAtMs, noon2026)
+	assert.Equal(t, "form of the payload", e.Form, fsm.PayloadNone)
+	assert.Equal(t, "bytes of the payload", len(e.Payload), 0)
 	got := rc.got()
 	if len(got) != 1 {
 		t.Fatalf("requests = %d, want 1", len(got))
@@ -95,9 +96,9 @@ func TestDelivery(t *testing.T) {
 	if err := json.Unmarshal([]byte(got[0].body), &n); err != nil {
 		t.Fatal(err)
 	}
-	expect(t, "id", n.ID, "evt_theirs")
-	expect(t, "eventId", n.EventID, id.String())
-	expect(t, "payload", string(n.Payload), `{"id":"evt_theirs","amount":12.50,"cvc":"123"}`)
+	assert.Equal(t, "id", n.ID, "evt_theirs")
+	assert.Equal(t, "eventId", n.EventID, id.String())
+	assert.Equal(t, "payload", string(n.Payload), `{"id":"evt_theirs","amount":12.50,"cvc":"123"}`)
 }
 
 func TestRawSourcesGetTheProvidersBytes(t *testing.T) {
@@ -108,9 +109,9 @@ func TestRawSourcesGetTheProvidersBytes(t *testing.T) {
 	start(t, o, nil)
 	o.waitStatus(o.accept(s, "evt_1"), fsm.EventProcessed)
 	got := rc.got()[0]
-	expect(t, "body", got.body, `{ "id": "evt_1", "amount": 12.50 }`)
-	expect(t, "Stripe-Signature", got.header.Get("Stripe-Signature"), "t=1,v1=00")
-	expect(t, "Content-Type", got.header.Get("Content-Type"), "application/json; charset=utf-8")
+	assert.Equal(t, "body", got.body, `{ "id": "evt_1", "amount": 12.50 }`)
+	assert.Equal(t, "Stripe-Signature", got.header.Get("Stripe-Signature"), "t=1,v1=00")
+	assert.Equal(t, "Content-Type", got.header.Get("Content-Type"), "application/json; charset=utf-8")
 }
 
 func TestRetriesWaitForTheirTime(t *testing.T) {
@@ -137,23 +138,23 @@ func TestRetriesWaitForTheirTime(t *testing.T) {
 		o.advance(time.Duration(wait/4) * time.Millisecond)
 		e = o.waitAttempts(id, uint32(n+2))
 	}
-	expect(t, "status after the schedule", e.Status, fsm.EventFailed)
-	expect(t, "form of the payload after the schedule", e.Form, fsm.PayloadWhole)
+	assert.Equal(t, "status after the schedule", e.Status, fsm.EventFailed)
+	assert.Equal(t, "form of the payload after the schedule", e.Form, fsm.PayloadWhole)
 	var attempts []string
 	for _, got := range rc.got() {
-		expect(t, "Webhook-Id", got.header.Get("Webhook-Id"), id.String())
-		expect(t, "Idempotency-Key", got.header.Get("Idempotency-Key"), "stripe:default:evt_1")
+		assert.Equal(t, "Webhook-Id", got.header.Get("Webhook-Id"), id.String())
+		assert.Equal(t, "Idempotency-Key", got.header.Get("Idempotency-Key"), "stripe:default:evt_1")
 		attempts = append(attempts, got.header.Get("Syllecta-Attempt"))
 	}
-	expect(t, "numbers of the attempts", strings.Join(attempts, " "), "1 2 3")
+	assert.Equal(t, "numbers of the attempts", strings.Join(attempts, " "), "1 2 3")
 	rc.status.Store(0)
 	o.apply(audited(fsm.ReplayEvents{Tenant: tenantID, Events: []fsm.EventID{id}, Nonce: "again"}))
 	e = o.waitStatus(id, fsm.EventProcessed)
 	last := rc.got()[3].header
-	expect(t, "Syllecta-Attempt of the replay", last.Get("Syllecta-Attempt"), "4")
-	expect(t, "Syllecta-Replay of the replay", last.Get("Syllecta-Replay"), "again")
-	expect(t, "Webhook-Id of the replay", last.Get("Webhook-Id"), id.String())
-	expect(t, "Replay of the fourth attempt", e.Kept[3].Replay, "again")
+	assert.Equal(t, "Syllecta-Attempt of the replay", last.Get("Syllecta-Attempt"), "4")
+	assert.Equal(t, "Syllecta-Replay of the replay", last.Get("Syllecta-Replay"), "again")
+	assert.Equal(t, "Webhook-Id of the replay", last.Get("Webhook-Id"), id.String())
+	assert.Equal(t, "Replay of the fourth attempt", e.Kept[3].Replay, "again")
 }
 
 func audited(c fsm.Command) fsm.Audited {
@@ -170,7 +171,7 @@ func TestGoneDisablesTheSource(t *testing.T) {
 	first, second := o.accept(s, "evt_1"), o.accept(s, "evt_2")
 	waitFor(t, "the source is disabled", func() bool { return o.Directory().SourceByID(s.ID).Disabled })
 	for _, id := range []fsm.EventID{first, second} {
-		expect(t, "status of an event", o.event(id).StatusIn(o.Directory()), fsm.EventHeld)
+		assert.Equal(t, "status of an event", o.event(id).StatusIn(o.Directory()), fsm.EventHeld)
 	}
 	rc.status.Store(0)
 	again := *o.Directory().SourceByID(s.ID)
@@ -194,18 +195,18 @@ func TestRetryAfterPausesTheDestination(t *testing.T) {
 	w := start(t, o, nil)
 	first := o.accept(s, "evt_1")
 	e := o.waitAttempts(first, 1)
-	expect(t, "milliseconds until the next attempt", e.NextAtMs-noon2026, 600_000)
+	assert.Equal(t, "milliseconds until the next attempt", e.NextAtMs-noon2026, 600_000)
 	second := o.accept(s, "evt_2")
 	o.advance(599 * time.Second)
 	_, otherURL := newReceiver(t)
 	o.waitStatus(o.accept(o.source("other", otherURL, nil), "evt_3"), fsm.EventProcessed)
-	expect(t, "requests before the pause ends", requests.Load(), 1)
+	assert.Equal(t, "requests before the pause ends", requests.Load(), 1)
 	state := stateOf(w, s)
-	expect(t, "PausedUntilMs", state.PausedUntilMs, noon2026+600_000)
-	expect(t, "breaker", state.Breaker, "closed")
+	assert.Equal(t, "PausedUntilMs", state.PausedUntilMs, noon2026+600_000)
+	assert.Equal(t, "breaker", state.Breaker, "closed")
 	o.advance(time.Second)
 	o.waitStatus(first, fsm.EventProcessed)
-	expect(t, "attempts of the second event", o.waitStatus(second, fsm.EventProcessed).Attempts, 1)
+	assert.Equal(t, "attempts of the second event", o.waitStatus(second, fsm.EventProcessed).Attempts, 1)
 }
 
 // stateOf returns what a worker knows of a source's destination.
@@ -240,12 +241,12 @@ func TestBreakerUsesUpNoSchedule(t *testing.T) {
 	if retries := attempts - len(ids); retries > breakerFailures+DefaultConcurrency {
 		t.Errorf("retries until the breaker opened = %d, want at most %d", retries, breakerFailures+DefaultConcurrency)
 	}
-	expect(t, "open breakers", w.current.Load().breakersOpen(), 1)
+	assert.Equal(t, "open breakers", w.current.Load().breakersOpen(), 1)
 	o.advance(24 * time.Hour)
 	_, otherURL := newReceiver(t)
 	o.waitStatus(o.accept(o.source("other", otherURL, nil), "evt_other"), fsm.EventProcessed)
-	expect(t, "attempts while the breaker is open", len(rc.got())-attempts, 0)
-	expect(t, "queued events", o.count(fsm.EventQueued), len(ids))
+	assert.Equal(t, "attempts while the breaker is open", len(rc.got())-attempts, 0)
+	assert.Equal(t, "queued events", o.count(fsm.EventQueued), len(ids))
 	// A new URL closes the breaker.
 	rc.status.Store(0)
 	changed := *o.Directory().SourceByID(s.ID)
@@ -284,7 +285,7 @@ func TestRefusedEventsDoNotOpenTheBreaker(t *testing.T) {
 		o.waitAttempts(o.accept(s, fmt.Sprint("evt_", i)), 1)
 	}
 	o.waitStatus(o.accept(s, "evt_good"), fsm.EventProcessed)
-	expect(t, "breaker", stateOf(w, s).Breaker, "closed")
+	assert.Equal(t, "breaker", stateOf(w, s).Breaker, "closed")
 }
 
 // TestDeadDestinationsDoNotDelayOthers has 50 destinations. One of them accepts connections and never responds.
@@ -308,9 +309,9 @@ func TestDeadDestinationsDoNotDelayOthers(t *testing.T) {
 	}
 	w := start(t, o, nil)
 	waitFor(t, "49 destinations have their events", func() bool { return o.count(fsm.EventProcessed) == (destinations-1)*events })
-	expect(t, "requests", len(rc.got()), (destinations-1)*events)
-	expect(t, "queued events of the dead destination", o.count(fsm.EventQueued), events)
-	expect(t, "attempts in flight to the dead destination", stateOf(w, dead).InFlight, DefaultConcurrency)
+	assert.Equal(t, "requests", len(rc.got()), (destinations-1)*events)
+	assert.Equal(t, "queued events of the dead destination", o.count(fsm.EventQueued), events)
+	assert.Equal(t, "attempts in flight to the dead destination", stateOf(w, dead).InFlight, DefaultConcurrency)
 }
 
 // TestInFlightIsNeverDoubled scans the outbox many times while attempts are in flight and reports fail.
@@ -347,7 +348,7 @@ func TestInFlightIsNeverDoubled(t *testing.T) {
 		defer mu.Unlock()
 		return len(finished) == maxUnreported
 	})
-	expect(t, "queued events", o.count(fsm.EventQueued), events)
+	assert.Equal(t, "queued events", o.count(fsm.EventQueued), events)
 	o.setRefuse(nil)
 	waitFor(t, "every report is taken", func() bool { return o.count(fsm.EventProcessed) == events })
 	mu.Lock()
@@ -431,7 +432,7 @@ func TestFailedReadMakesNoDeadLetter(t *testing.T) {
 	out := otherPayload{outbox: o, err: io.ErrUnexpectedEOF}.attempt(t, delivery{
 		event: o.event(o.accept(s, "evt_1")), source: s, tenant: o.Directory().Tenant(tenantID),
 	})
-	expect(t, "sent", out.sent, false)
+	assert.Equal(t, "sent", out.sent, false)
 	if out.err == nil {
 		t.Error("error of the attempt = nil, want an error")
 	}
@@ -455,15 +456,15 @@ func TestUndeliverableEvents(t *testing.T) {
 			event: o.event(id), source: s, tenant: o.Directory().Tenant(tenantID),
 		})
 		want := map[fsm.EventID]string{dropped: failedDropped, damaged: failedUnreadable}[id]
-		expect(t, want+": sent", out.sent, false)
-		expect(t, want+": result", out.report.Result, fsm.DeliveryFailed)
-		expect(t, "error of the attempt", out.report.Attempt.Error, want)
+		assert.Equal(t, want+": sent", out.sent, false)
+		assert.Equal(t, want+": result", out.report.Result, fsm.DeliveryFailed)
+		assert.Equal(t, "error of the attempt", out.report.Attempt.Error, want)
 	}
 	start(t, o, nil)
-	expect(t, "error without a URL", o.waitStatus(lost, fsm.EventFailed).Kept[0].Error, failedNoURL)
+	assert.Equal(t, "error without a URL", o.waitStatus(lost, fsm.EventFailed).Kept[0].Error, failedNoURL)
 	refused := o.waitAttempts(forbidden, 1)
-	expect(t, "status for a forbidden address", refused.Status, fsm.EventQueued)
-	expect(t, "error for a forbidden address", refused.Kept[0].Error, failedNotAllowed)
+	assert.Equal(t, "status for a forbidden address", refused.Status, fsm.EventQueued)
+	assert.Equal(t, "error for a forbidden address", refused.Kept[0].Error, failedNotAllowed)
 	if n := len(rc.got()); n > 2 {
 		t.Errorf("requests = %d, want at most 2", n)
 	}
@@ -482,17 +483,17 @@ func TestEventsWaitForTheirKey(t *testing.T) {
 	o.advance(time.Minute)
 	waitFor(t, "it is asked again, and paused again", func() bool { return stateOf(w, s).PausedUntilMs > noon2026+60_000 })
 	waiting := o.event(id)
-	expect(t, "attempts without a key", waiting.Attempts, 0)
-	expect(t, "status without a key", waiting.Status, fsm.EventQueued)
-	expect(t, "requests without a key", len(rc.got()), 0)
+	assert.Equal(t, "attempts without a key", waiting.Attempts, 0)
+	assert.Equal(t, "status without a key", waiting.Status, fsm.EventQueued)
+	assert.Equal(t, "requests without a key", len(rc.got()), 0)
 	// There is no report in the log, so only the leader knows this.
 	state := stateOf(w, s)
-	expect(t, "breaker", state.Breaker, "closed")
-	expect(t, "FailingSinceMs", state.FailingSinceMs, noon2026)
-	expect(t, "error of the last failure", state.LastFailure.Error, failedLocked)
+	assert.Equal(t, "breaker", state.Breaker, "closed")
+	assert.Equal(t, "FailingSinceMs", state.FailingSinceMs, noon2026)
+	assert.Equal(t, "error of the last failure", state.LastFailure.Error, failedLocked)
 	stop()
 	start(t, o, nil)
-	expect(t, "attempts", o.waitStatus(id, fsm.EventProcessed).Attempts, 1)
+	assert.Equal(t, "attempts", o.waitStatus(id, fsm.EventProcessed).Attempts, 1)
 }
 
 func TestPayloadPolicies(t *testing.T) {
@@ -553,7 +554,7 @@ func TestRedactedPayloadsMayBeTooLong(t *testing.T) {
 	start(t, o, nil)
 	short := `["` + strings.Repeat(`a@b.cd","`, fsm.MaxEventPayloadBytes/10) + `"]`
 	id := o.acceptStored(s, "evt_1", webhook.Stored{Payload: json.RawMessage(short)})
-	expect(t, "form of the payload", o.waitStatus(id, fsm.EventProcessed).Form, fsm.PayloadNone)
+	assert.Equal(t, "form of the payload", o.waitStatus(id, fsm.EventProcessed).Form, fsm.PayloadNone)
 }
 
 // TestLargeReportsAreProposedApart has redacted payloads that are too large together for one entry.
@@ -612,7 +613,7 @@ func TestNewNeedsItsConfiguration(t *testing.T) {
 		t.Error("the metrics are registered twice")
 	}
 	state := w.Destination(o.source("default", "https://callback.example/", nil))
-	expect(t, "state before Run", state, DestinationState{Breaker: "closed"})
+	assert.Equal(t, "state before Run", state, DestinationState{Breaker: "closed"})
 }
 
 func TestReportsAreRetriedUntilTheEnd(t *testing.T) {
@@ -631,13 +632,13 @@ func TestReportsAreRetriedUntilTheEnd(t *testing.T) {
 	}
 	o.setRefuse(nil)
 	run(t, w, o) // the same node leads again
-	expect(t, "attempts", o.waitStatus(id, fsm.EventProcessed).Attempts, 1)
+	assert.Equal(t, "attempts", o.waitStatus(id, fsm.EventProcessed).Attempts, 1)
 	got := rc.got()
 	if len(got) != 2 {
 		t.Fatalf("requests = %d, want 2", len(got))
 	}
-	expect(t, "Webhook-Id of the second request", got[1].header.Get("Webhook-Id"), got[0].header.Get("Webhook-Id"))
-	expect(t, "body of the second request", got[1].body, got[0].body)
+	assert.Equal(t, "Webhook-Id of the second request", got[1].header.Get("Webhook-Id"), got[0].header.Get("Webhook-Id"))
+	assert.Equal(t, "body of the second request", got[1].body, got[0].body)
 }
 
 // lockedBuffer takes what several goroutines write.

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // pacedCall is the outcome of ProposePaced.
@@ -51,7 +52,7 @@ func (b *bench) wantOutcomes(c *pacedCall, want ...fsm.Outcome) {
 		b.t.Fatal(c.err)
 	}
 	for i := range want {
-		check(b.t, fmt.Sprint("outcome ", i), c.results[i].Outcome, want[i])
+		assert.Equal(b.t, fmt.Sprint("outcome ", i), c.results[i].Outcome, want[i])
 	}
 }
 
@@ -67,11 +68,11 @@ func TestOverloadLeavesOutOnlyNewClaims(t *testing.T) {
 		mixed := b.paced(claimOf("f"), claimOf("a"), complete(record("a"), "1"), claimOf("g"), claimOf("a"), claim(record("b"), "rival"))
 		b.wantOutcomes(mixed, leftOut, fsm.Granted, fsm.Stored, leftOut, fsm.Cached, fsm.InProgress)
 
-		check(t, "the error of a single claim", b.paced(claimOf("h")).err, ErrOverloaded)
+		assert.Equal(t, "the error of a single claim", b.paced(claimOf("h")).err, ErrOverloaded)
 		for _, key := range []string{"e", "f", "g", "h"} {
-			check(t, "the state of "+key, b.state(record(key)), fsm.StateAbsent)
+			assert.Equal(t, "the state of "+key, b.state(record(key)), fsm.StateAbsent)
 		}
-		check(t, "pending claims", len(b.p.pacer.pending), 0)
+		assert.Equal(t, "pending claims", len(b.p.pacer.pending), 0)
 	})
 }
 
@@ -117,7 +118,7 @@ func TestClaimWaitsForItsTurn(t *testing.T) {
 		b.wantOutcomes(b.paced(claimOf("a"), claimOf("b"), claimOf("c")), fsm.Granted)
 		late := b.paced(claimOf("d"))
 		queued, _ := b.p.Queued()
-		check(t, "calls queued before their turn", queued, 0)
+		assert.Equal(t, "calls queued before their turn", queued, 0)
 		time.Sleep(time.Second)
 		synctest.Wait()
 		b.wantOutcomes(late, fsm.Granted)
@@ -130,8 +131,8 @@ func TestTimeoutInTheQueue(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
 	_, _, err := b.p.Propose(ctx, []Call{{Command: claimOf("a")}})
-	check(t, "the error", err, ErrQueuedTooLong)
-	check(t, "it is ErrUnavailable", errors.Is(err, ErrUnavailable), true)
+	assert.Equal(t, "the error", err, ErrQueuedTooLong)
+	assert.Equal(t, "it is ErrUnavailable", errors.Is(err, ErrUnavailable), true)
 }
 
 func TestRenewalOvertakesSaves(t *testing.T) {
@@ -158,7 +159,7 @@ func TestBatchesFillTheEntries(t *testing.T) {
 		b.enqueue(saves...)
 	}
 	b.commitAll()
-	check(t, "calls in each entry", fmt.Sprint(b.sizes), "[40 40]")
+	assert.Equal(t, "calls in each entry", fmt.Sprint(b.sizes), "[40 40]")
 }
 
 func TestCostsAreBounded(t *testing.T) {

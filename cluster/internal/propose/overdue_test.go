@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestWhichAbandonedWritesAreOverdue(t *testing.T) {
@@ -38,7 +39,7 @@ func TestWhichAbandonedWritesAreOverdue(t *testing.T) {
 				c.advance(b)
 				ctx, cancel := context.WithCancel(t.Context())
 				time.AfterFunc(c.waited, cancel)
-				check(t, "overdue", errors.Is(b.p.await(ctx, pr), ErrOverdue), c.want)
+				assert.Equal(t, "overdue", errors.Is(b.p.await(ctx, pr), ErrOverdue), c.want)
 			})
 		})
 	}
@@ -51,8 +52,8 @@ func TestClaimThatWaitsForItsTurnIsOverdue(t *testing.T) {
 		time.AfterFunc(OverdueAfter+time.Millisecond, cancel)
 		b.paced(claimOf("a"), claimOf("b"), claimOf("c"), claimOf("d"))
 		_, _, err := b.p.ProposePaced(ctx, []Call{{Command: claimOf("e"), Patient: true}}, func(fsm.Claim) bool { return true })
-		check(t, "overloaded", errors.Is(err, ErrOverloaded), true)
-		check(t, "overdue", errors.Is(err, ErrOverdue), true)
+		assert.Equal(t, "overloaded", errors.Is(err, ErrOverloaded), true)
+		assert.Equal(t, "overdue", errors.Is(err, ErrOverdue), true)
 	})
 }
 
@@ -67,10 +68,10 @@ func TestShortAttemptsCountTogetherBehindASlowEntry(t *testing.T) {
 		}
 		b.enqueue(Call{Command: claimOf("slow")})
 		slow := b.p.nextBatch()
-		check(t, "the first attempt", isOverdue("a"), false)
-		check(t, "the second attempt", isOverdue("a"), true)
-		check(t, "another record", isOverdue("b"), false)
+		assert.Equal(t, "the first attempt", isOverdue("a"), false)
+		assert.Equal(t, "the second attempt", isOverdue("a"), true)
+		assert.Equal(t, "another record", isOverdue("b"), false)
 		b.apply(slow)
-		check(t, "an attempt after the commit", isOverdue("a"), false)
+		assert.Equal(t, "an attempt after the commit", isOverdue("a"), false)
 	})
 }

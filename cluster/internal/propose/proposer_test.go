@@ -15,6 +15,7 @@ import (
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // bench is a proposer on a state machine without raft between them: a test commits an entry when it wants to.
@@ -123,14 +124,6 @@ func (b *bench) wantOpen(what string, pr *proposal) {
 	}
 }
 
-// check reports an error unless got equals want.
-func check[T comparable](t testing.TB, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s = %+v, want %+v", what, got, want)
-	}
-}
-
 // leave lets the caller of a proposal give up.
 func (b *bench) leave(pr *proposal, want error) {
 	b.t.Helper()
@@ -144,9 +137,9 @@ func (b *bench) leave(pr *proposal, want error) {
 func (b *bench) wantEmptyQueue() {
 	b.t.Helper()
 	calls, bytes := b.p.Queued()
-	check(b.t, "queued calls", calls, 0)
-	check(b.t, "queued bytes", bytes, 0)
-	check(b.t, "tenants with a share of the queue", len(b.p.queue.shares.byLane), 0)
+	assert.Equal(b.t, "queued calls", calls, 0)
+	assert.Equal(b.t, "queued bytes", bytes, 0)
+	assert.Equal(b.t, "tenants with a share of the queue", len(b.p.queue.shares.byLane), 0)
 }
 
 func (b *bench) state(id fsm.RecordID) fsm.State { return b.m.View(id).State }
@@ -449,7 +442,7 @@ func TestQueueTurns(t *testing.T) {
 	if first := done(); first < 9 || first > 11 {
 		t.Errorf("the first tenant got %d of 20 entries, want 9 to 11", first)
 	}
-	check(t, "the other tenant's ninth call is done", other[8].isDone(), true)
+	assert.Equal(t, "the other tenant's ninth call is done", other[8].isDone(), true)
 }
 
 func TestEmptyProposal(t *testing.T) {
@@ -463,7 +456,7 @@ func TestEmptyProposal(t *testing.T) {
 	if !pr.isDone() || pr.err != nil {
 		t.Fatalf("after the commit: done = %v, error = %v; want done without an error", pr.isDone(), pr.err)
 	}
-	check(t, "receipt", pr.receipt, Receipt{2, 1})
+	assert.Equal(t, "receipt", pr.receipt, Receipt{2, 1})
 	if b.commit() {
 		t.Fatal("another entry")
 	}
@@ -505,7 +498,7 @@ func TestCancelledInFlight(t *testing.T) {
 	next := b.p.nextBatch()
 	b.leave(pr, ErrOutcomeUnknown)
 	b.apply(next)
-	check(t, "receipt", pr.receipt, Receipt{b.index, 1})
+	assert.Equal(t, "receipt", pr.receipt, Receipt{b.index, 1})
 	if !errors.Is(pr.err, ErrOutcomeUnknown) {
 		t.Errorf("error after the entry was applied = %v, want %v", pr.err, ErrOutcomeUnknown)
 	}
@@ -602,7 +595,7 @@ func TestRevokeAndLeadAgain(t *testing.T) {
 		t.Error("something is left")
 	}
 	b.p.Open()
-	check(t, "outcome of a claim after Open", b.call(claim(record("1"), "owner")).Outcome, fsm.Granted)
+	assert.Equal(t, "outcome of a claim after Open", b.call(claim(record("1"), "owner")).Outcome, fsm.Granted)
 }
 
 // BenchmarkPropose is what the proposer does for claims that share an entry, from the call to its result, without raft;

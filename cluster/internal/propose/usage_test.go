@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // One command holds a limited number of counts. The rest follows in the next entries, and nothing twice.
@@ -84,9 +85,9 @@ func TestUsesOfKeysWait(t *testing.T) {
 	}
 	tl.Count(1, fsm.MeterReplays, 1)
 	taken, ok := tl.take()
-	check(t, "take found something after a count", ok, true)
-	check(t, "counts taken", len(taken.Counts), 1)
-	check(t, "uses taken before the delay", len(taken.Uses), 0)
+	assert.Equal(t, "take found something after a count", ok, true)
+	assert.Equal(t, "counts taken", len(taken.Counts), 1)
+	assert.Equal(t, "uses taken before the delay", len(taken.Uses), 0)
 	tl.usedSince = tl.usedSince.Add(-UsageDelay)
 	if c, ok := tl.take(); !ok || len(c.Uses) != 1 {
 		t.Errorf("took %+v, want the use", c)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // heldBench returns a bench on which "holder" holds the lock of record("1"), and n callers wait for it.
@@ -105,9 +106,9 @@ func TestCompletionWakesAll(t *testing.T) {
 	for i, pr := range waiters {
 		who := fmt.Sprint("waiter ", i)
 		got := b.wantOutcome(who, pr, fsm.Cached)
-		check(t, "body of "+who, string(got.Record.Body), string(done.Body))
-		check(t, "headers of "+who, string(got.Record.Headers), string(done.Headers))
-		check(t, "status of "+who, got.Record.Status, 201)
+		assert.Equal(t, "body of "+who, string(got.Record.Body), string(done.Body))
+		assert.Equal(t, "headers of "+who, string(got.Record.Headers), string(done.Headers))
+		assert.Equal(t, "status of "+who, got.Record.Status, 201)
 		if pr.receipt.Index != b.index {
 			t.Errorf("waiter %d was told index %d, decided at %d", i, pr.receipt.Index, b.index)
 		}
@@ -133,13 +134,13 @@ func TestCompletionChecksFingerprints(t *testing.T) {
 	onlyGranted(t, b, []*proposal{first, same, without, other}, 0)
 	b.call(complete(record("1"), "1"))
 	mismatch := b.wantOutcome("the waiter with another fingerprint", other, fsm.FingerprintMismatch)
-	check(t, "reported fingerprint", mismatch.Fingerprint, "f")
+	assert.Equal(t, "reported fingerprint", mismatch.Fingerprint, "f")
 	if mismatch.Record.Body != nil {
 		t.Errorf("body with the mismatch = %q, want nil", mismatch.Record.Body)
 	}
 	for _, pr := range []*proposal{same, without} {
 		got := b.wantOutcome("a waiter with the same or no fingerprint", pr, fsm.Cached)
-		check(t, "replayed body", string(got.Record.Body), "1")
+		assert.Equal(t, "replayed body", string(got.Record.Body), "1")
 	}
 }
 
@@ -221,7 +222,7 @@ func TestLapse(t *testing.T) {
 				synctest.Wait()
 				b.commitAll()
 				onlyGranted(t, b, waiters, 0)
-				check(t, "token of the first waiter", b.result(waiters[0]).Token, tokenOf("w0"))
+				assert.Equal(t, "token of the first waiter", b.result(waiters[0]).Token, tokenOf("w0"))
 				// The next one's turn is when the lease of the first is over.
 				time.Sleep(time.Minute + time.Millisecond)
 				synctest.Wait()
@@ -245,8 +246,8 @@ func TestWaitEnds(t *testing.T) {
 			t.Fatalf("await returned %v after %v, want nil after 10s", err, time.Since(start))
 		}
 		got := b.wantOutcome("the claim after its wait", pr, fsm.InProgress)
-		check(t, "LeaseRemainingMs", got.LeaseRemainingMs, 50_000)
-		check(t, "RetryAfterMs", got.RetryAfterMs, fsm.RetryDelayMs)
+		assert.Equal(t, "LeaseRemainingMs", got.LeaseRemainingMs, 50_000)
+		assert.Equal(t, "RetryAfterMs", got.RetryAfterMs, fsm.RetryDelayMs)
 		if b.p.waits.any(record("1")) {
 			t.Error("still in the queue")
 		}
@@ -264,8 +265,8 @@ func TestWaitEnds(t *testing.T) {
 			t.Fatal(err)
 		}
 		got = b.result(pr)
-		check(t, "LeaseRemainingMs near the end of the lease", got.LeaseRemainingMs, 500)
-		check(t, "RetryAfterMs near the end of the lease", got.RetryAfterMs, 500)
+		assert.Equal(t, "LeaseRemainingMs near the end of the lease", got.LeaseRemainingMs, 500)
+		assert.Equal(t, "RetryAfterMs near the end of the lease", got.RetryAfterMs, 500)
 	})
 }
 
@@ -437,7 +438,7 @@ func TestSeveralClaimsSomeWait(t *testing.T) {
 	b.call(complete(record("2"), "2"))
 	b.result(pr)
 	for i, want := range []fsm.Outcome{fsm.Granted, fsm.Granted, fsm.InProgress, fsm.Cached} {
-		check(t, fmt.Sprint("outcome of call ", i), pr.results[i].Outcome, want)
+		assert.Equal(t, fmt.Sprint("outcome of call ", i), pr.results[i].Outcome, want)
 	}
 	if pr.receipt.Index == 0 {
 		t.Error("no receipt")
@@ -451,8 +452,8 @@ func TestSeveralClaimsAbandoned(t *testing.T) {
 	pr := b.enqueue(Call{Command: claim(record("free"), "w")}, waiting(claim(record("1"), "w")))
 	b.commitAll()
 	b.leave(pr, nil) // everything was known
-	check(t, "outcome of the claim of a free key", pr.results[0].Outcome, fsm.Granted)
-	check(t, "outcome of the waiting claim", pr.results[1].Outcome, fsm.InProgress)
+	assert.Equal(t, "outcome of the claim of a free key", pr.results[0].Outcome, fsm.Granted)
+	assert.Equal(t, "outcome of the waiting claim", pr.results[1].Outcome, fsm.InProgress)
 }
 
 // TestRevokeAnswersWaiters: when leadership moves, waiters return at once.
@@ -466,7 +467,7 @@ func TestRevokeAnswersWaiters(t *testing.T) {
 		}
 	}
 	b.p.Open()
-	check(t, "outcome of the release", b.call(fsm.Release{ID: record("1"), Token: tokenOf("holder")}).Outcome, fsm.OK)
+	assert.Equal(t, "outcome of the release", b.call(fsm.Release{ID: record("1"), Token: tokenOf("holder")}).Outcome, fsm.OK)
 }
 
 // TestWaiterInFlightOutlivesItsTerm: a claim that is in flight when leadership is lost, and is applied after leadership is

@@ -16,6 +16,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -311,24 +312,18 @@ func TestCompactionThatIsTooLargeIsCut(t *testing.T) {
 		o := (&DB{options: Options{FS: s.mem}, sizes: sizes{memtable: testMemtable}}).pebbleOptions()
 		o.FS, o.Logger, o.EventListener, o.DisableAutomaticCompactions, o.FlushSplitBytes = s.mem, nil, nil, true, 1<<40
 		old, err := pebble.Open("live", o)
-		check := func(err error) {
-			t.Helper()
-			if err != nil {
-				t.Fatal(err)
-			}
-		}
-		check(err)
+		assert.Must(t, err)
 		for i := range n {
-			check(old.Set(row(store.KindPayload, i), value(i), pebble.NoSync))
+			assert.Must(t, old.Set(row(store.KindPayload, i), value(i), pebble.NoSync))
 		}
 		for f := range flushes {
-			check(old.Flush())
+			assert.Must(t, old.Flush())
 			for i := 2 * f; i < n; i += 2 * flushes {
-				check(old.Delete(row(store.KindPayload, i), pebble.NoSync))
+				assert.Must(t, old.Delete(row(store.KindPayload, i), pebble.NoSync))
 			}
 		}
-		check(old.Flush())
-		check(old.Close())
+		assert.Must(t, old.Flush())
+		assert.Must(t, old.Close())
 		s.leave(testMemtable)
 		s.open().want(store.KindPayload, n, func(i int) bool { return i%2 == 0 }, n/2*1050+testMemtable/4)
 	})

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -56,20 +57,20 @@ func releaseNamed(name string) (testcluster.Release, error) {
 func prepare(t *testing.T) []program {
 	dir := t.TempDir()
 	source, err := filepath.Abs("../..")
-	must(t, err)
+	assert.Must(t, err)
 	buildServer(t)
 	proxy := *serverBinary
 	if *release != "" {
 		judged, err := releaseNamed(*release)
-		must(t, err)
+		assert.Must(t, err)
 		source, err = judged.Source()
-		must(t, err)
+		assert.Must(t, err)
 		proxy, err = judged.Build(dir)
-		must(t, err)
+		assert.Must(t, err)
 		*timeout = 15 * time.Second
 	}
 	programs, err := build{source: source, binary: proxy, released: *release != "", dir: dir}.programs()
-	must(t, err)
+	assert.Must(t, err)
 	if *only == "" {
 		return programs
 	}
@@ -88,7 +89,7 @@ func prepare(t *testing.T) []program {
 func buildServer(t *testing.T) {
 	if *serverBinary == "" {
 		built, err := testcluster.Build(t.TempDir())
-		must(t, err)
+		assert.Must(t, err)
 		*serverBinary = built
 		t.Cleanup(func() { *serverBinary = "" })
 	}
@@ -101,7 +102,7 @@ func run(t *testing.T, seed uint64, programs []program, play func(*trial, []*sub
 	c.transport.MaxIdleConnsPerHost = 64
 	tr := &trial{t: t, ctx: ctx, seed: seed, dir: t.TempDir(), timeout: *timeout, cluster: c, released: *release != ""}
 	defer c.Stop()
-	must(t, c.Start(*serverBinary, tr.dir, func(string) []string { return nil }))
+	assert.Must(t, c.Start(*serverBinary, tr.dir, func(string) []string { return nil }))
 	var watchers sync.WaitGroup
 	watchers.Go(func() { c.watch(ctx) })
 	watchers.Go(func() { c.watchMachine(ctx) })
@@ -188,11 +189,4 @@ func pronounce(s *subject, played moment) {
 	}
 	s.t.Logf("%s: violations by rule %v; %d orders, %d calls, %d charges; loads %v; faults until %.0f, settled at %.0f",
 		s.name, broken, len(h.stories), counts[called], counts[charged], h.loads, played.Seconds(), h.end.Seconds())
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -49,7 +50,7 @@ var lateStartBugs = []bug{
 func TestPlantedLateStartIsFound(t *testing.T) {
 	t.Chdir("..")
 	programs, err := plant(t, lateStartBugs).programs()
-	must(t, err)
+	assert.Must(t, err)
 	programs = slices.DeleteFunc(programs, func(p program) bool { return p.serves || p.failuresOnly })
 	run(t, 1, programs, func(_ *trial, subjects []*subject) {
 		each(subjects, func(s *subject) {
@@ -65,7 +66,7 @@ func TestPlantedLateStartIsFound(t *testing.T) {
 func TestPlantedBugsAreFound(t *testing.T) {
 	t.Chdir("..")
 	programs, err := plant(t, lockBugs).programs()
-	must(t, err)
+	assert.Must(t, err)
 	programs = slices.DeleteFunc(programs, func(p program) bool { return p.serves || p.failuresOnly })
 	run(t, 1, programs, func(_ *trial, subjects []*subject) {
 		each(subjects, func(s *subject) {
@@ -85,7 +86,7 @@ func TestPlantedFailureBugsAreFound(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	programs, err := b.programs()
-	must(t, err)
+	assert.Must(t, err)
 	run(t, 1, programs, func(_ *trial, subjects []*subject) {
 		each(subjects, func(s *subject) {
 			s.b.playEach(s.breaks(2, failUnnamed))
@@ -100,7 +101,7 @@ func TestPlantedFailureBugsAreFound(t *testing.T) {
 func TestPlantedExampleIsFound(t *testing.T) {
 	t.Chdir("..")
 	programs, err := plant(t, nil).programs()
-	must(t, err)
+	assert.Must(t, err)
 	programs = slices.DeleteFunc(programs, func(p program) bool { return p.serves || p.failuresOnly })
 	run(t, 1, programs, func(_ *trial, subjects []*subject) {
 		each(subjects, func(s *subject) {
@@ -119,7 +120,7 @@ func TestPlantedExampleIsFound(t *testing.T) {
 func TestPlantedUnbookedChargeIsFound(t *testing.T) {
 	t.Chdir("..")
 	programs, err := plant(t, nil).programs()
-	must(t, err)
+	assert.Must(t, err)
 	programs = slices.DeleteFunc(programs, func(p program) bool { return p.serves || p.failuresOnly })
 	run(t, 1, programs, func(_ *trial, subjects []*subject) {
 		each(subjects, func(s *subject) {
@@ -153,7 +154,7 @@ func plant(t *testing.T, bugs []bug) build {
 	testcluster.Need(t, "node", python, nodeModules+"/.bin/tsc")
 	buildServer(t)
 	root, err := filepath.Abs("../..")
-	must(t, err)
+	assert.Must(t, err)
 	b := build{source: t.TempDir(), dir: t.TempDir()}
 	copying := exec.Command("sh", "-c", `tar -c -C ../.. api/client cmd/syllecta/internal/once | tar -x -C "$0"`, b.source)
 	if out, err := copying.CombinedOutput(); err != nil {
@@ -166,13 +167,13 @@ func plant(t *testing.T, bugs []bug) build {
 		if err != nil || !strings.Contains(string(text), bug.right) {
 			t.Fatalf("%s lacks %q, so plant the bug elsewhere (%v)", bug.file, bug.right, err)
 		}
-		must(t, os.WriteFile(path, []byte(strings.ReplaceAll(string(text), bug.right, bug.wrong)), 0o600))
+		assert.Must(t, os.WriteFile(path, []byte(strings.ReplaceAll(string(text), bug.right, bug.wrong)), 0o600))
 		replaced[filepath.Join(root, bug.file)] = path
 	}
 	overlay, err := json.Marshal(map[string]any{"Replace": replaced})
-	must(t, err)
+	assert.Must(t, err)
 	b.overlay = filepath.Join(b.dir, "overlay.json")
-	must(t, os.WriteFile(b.overlay, overlay, 0o600))
+	assert.Must(t, os.WriteFile(b.overlay, overlay, 0o600))
 	return b
 }
 

@@ -16,6 +16,8 @@ import (
 	"github.com/yuin/goldmark/ast"
 	"github.com/yuin/goldmark/extension"
 	"github.com/yuin/goldmark/text"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var (
@@ -30,7 +32,7 @@ func shippedPages(t *testing.T) []string {
 	pages := []string{"README.md", "OPERATIONS.md", "CLIENT-GO.md"}
 	for _, pattern := range []string{"*.md", "*/*.md", "examples/*/README.md"} {
 		found, err := fs.Glob(os.DirFS(checkout+"/docs"), pattern)
-		check(t, err)
+		assert.Must(t, err)
 		pages = append(pages, found...)
 	}
 	slices.Sort(pages)
@@ -41,7 +43,7 @@ func shippedPages(t *testing.T) []string {
 func checkManual(t *testing.T, dir string, pages ...string) {
 	t.Helper()
 	installed := os.DirFS(dir)
-	check(t, fs.WalkDir(installed, ".", func(name string, _ fs.DirEntry, err error) error {
+	assert.Must(t, fs.WalkDir(installed, ".", func(name string, _ fs.DirEntry, err error) error {
 		if path.Ext(name) == ".md" && !slices.Contains(pages, name) {
 			pages = append(pages, name)
 		}
@@ -58,7 +60,7 @@ func checkManual(t *testing.T, dir string, pages ...string) {
 func deadLinks(t *testing.T, installed, source fs.FS, page string) []string {
 	t.Helper()
 	content, err := fs.ReadFile(installed, page)
-	check(t, err)
+	assert.Must(t, err)
 	links, own := parsePage(content)
 	anchorsOf := map[string][]string{}
 	return slices.DeleteFunc(links, func(link string) bool {
@@ -130,7 +132,7 @@ func TestDeadLinksAreFound(t *testing.T) {
 func checkLicences(t *testing.T, dir string) {
 	t.Helper()
 	info, err := buildinfo.ReadFile(dir + "/syllecta")
-	check(t, err)
+	assert.Must(t, err)
 	patterns := []string{`github.com/cockroachdb/crlib@\S+: licenses/BSD-golang.txt`, `github.com/klauspost/compress@\S+: internal/snapref/LICENSE`}
 	for _, module := range info.Deps {
 		patterns = append(patterns, regexp.QuoteMeta(module.Path+"@"+module.Version)+": ")

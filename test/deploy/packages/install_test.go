@@ -14,6 +14,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -195,7 +196,7 @@ func checkBuildWithOnlyGo(t *testing.T, sh shell) {
 func checkBuildOnAMac(t *testing.T, sh shell) {
 	binary := strings.TrimSpace(sh.run(`echo "$DIST"/image/` + runtime.GOARCH + "/usr/bin/syllecta"))
 	linux, err := buildinfo.ReadFile(binary)
-	check(t, err)
+	assert.Must(t, err)
 	sh = sh.with("OUT=dist", "ARCH="+runtime.GOARCH, "ONLY=archive deb", "LINUX_GOTOOLCHAIN="+strings.Fields(linux.GoVersion)[0])
 	sh.expect("uses GOTOOLCHAIN=go1.", `mkdir bin; cp `+programs+`/mac/* bin
 		for dir in ${PATH//:/ }; do ln -s "$dir"/* bin 2>/dev/null || true; done
@@ -213,7 +214,7 @@ func checkBuildOnAMac(t *testing.T, sh shell) {
 func startForbiddingProxy(t *testing.T) string {
 	t.Helper()
 	setting, err := exec.Command("go", "env", "GOPROXY").Output()
-	check(t, err)
+	assert.Must(t, err)
 	users := regexp.MustCompile(`^[^,|\s]*`).FindString(string(setting))
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.HasPrefix(r.URL.Path, "/github.com/syllecta/") {
@@ -231,7 +232,7 @@ func startForbiddingProxy(t *testing.T) string {
 func withGoModulesFrom(sh shell, clone string) shell {
 	sh.t.Helper()
 	settings, err := exec.Command("go", "env", "GOMODCACHE", "GOPROXY").Output()
-	check(sh.t, err)
+	assert.Must(sh.t, err)
 	cache, proxy, _ := strings.Cut(strings.TrimSpace(string(settings)), "\n")
 	return sh.with(
 		"GOMODCACHE="+sh.t.TempDir(), "GOFLAGS=-modcacherw "+sharedGoFlags, "GOPRIVATE=github.com/syllecta",

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -13,7 +14,7 @@ func startCluster(t *testing.T, binary string) *testcluster.Cluster {
 	t.Helper()
 	cluster, dir := new(testcluster.Cluster), t.TempDir()
 	t.Cleanup(cluster.Stop)
-	check(t, cluster.Start(binary, dir, nil))
+	assert.Must(t, cluster.Start(binary, dir, nil))
 	return cluster
 }
 
@@ -21,7 +22,7 @@ func startCluster(t *testing.T, binary string) *testcluster.Cluster {
 func newTenant(t *testing.T, cluster *testcluster.Cluster) []string {
 	t.Helper()
 	_, _, key, err := cluster.NewTenant(t.Context(), types.NewTenant{})
-	check(t, err)
+	assert.Must(t, err)
 	return []string{"SYLLECTA_SERVER=" + cluster.Servers, "SYLLECTA_API_KEY=" + key}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
@@ -90,13 +91,6 @@ func withVersion(command, version string) string {
 func read(t *testing.T, path string) string {
 	t.Helper()
 	content, err := os.ReadFile(path)
-	check(t, err)
+	assert.Must(t, err)
 	return string(content)
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -32,7 +33,7 @@ func TestSite(t *testing.T) {
 	source := commitWorkingTree(t)
 	sh := newShell(t, "SOURCE="+source, "ONLY=site", "OUT=.")
 	page := source + "/docs/tasks/backup.md"
-	add := func(text string) { check(t, os.WriteFile(page, []byte(read(t, page)+text), 0o600)) }
+	add := func(text string) { assert.Must(t, os.WriteFile(page, []byte(read(t, page)+text), 0o600)) }
 
 	add("\n## Twice\n\n<a id=\"old\"></a>\n## Twice\n\n[a](#twice-1) [b](#old)\n\n1. One\n   ```\n   &lt;\n   ```\n2. Two\n   - nested\n\n" +
 		"| a |\n|---|\n| `b\\|c` |\n\n## Zebras\n\nA zebra gallops with `--node-tenant-key` or `cluster_record_node`.\n")
@@ -49,7 +50,7 @@ func TestSite(t *testing.T) {
 	}
 
 	add("\n[a](gone.md) [b](restore.md#gone) [c](../../fsm/gone.go)\n")
-	check(t, os.WriteFile(source+"/docs/unlisted.md", []byte("# Unlisted\n"), 0o600))
+	assert.Must(t, os.WriteFile(source+"/docs/unlisted.md", []byte("# Unlisted\n"), 0o600))
 	out, err := sh.command(buildScript).CombinedOutput()
 	for _, want := range []string{"docs/tasks/gone.md", "restore.md#gone", "fsm/gone.go", "unlisted.md", "4 warnings"} {
 		if err == nil || !strings.Contains(string(out), want) {

@@ -18,22 +18,17 @@ import (
 	"filippo.io/age"
 	"filippo.io/age/armor"
 	"github.com/klauspost/compress/zstd"
-)
 
-func must[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
+	"github.com/syllecta/syllecta/internal/assert"
+)
 
 var (
 	//lint:ignore SA1019 Users have X25519 keys.
-	identity = must(age.GenerateX25519Identity())
+	identity = assert.MustGet(age.GenerateX25519Identity())
 	//lint:ignore SA1019 Users have X25519 keys.
-	stranger = must(age.GenerateX25519Identity())
+	stranger = assert.MustGet(age.GenerateX25519Identity())
 	// content is longer than a chunk of age, also when it is compressed.
-	content = append([]byte("\x89SYL marker"), must(io.ReadAll(io.LimitReader(rand.NewChaCha8([32]byte{}), 70_000)))...)
+	content = append([]byte("\x89SYL marker"), assert.MustGet(io.ReadAll(io.LimitReader(rand.NewChaCha8([32]byte{}), 70_000)))...)
 )
 
 func knowing(identities ...age.Identity) func() ([]age.Identity, error) {
@@ -47,16 +42,16 @@ func pack(b []byte, layers ...string) []byte {
 		var w io.WriteCloser
 		switch form {
 		case Age:
-			w = must(Encrypt(&out, []age.Recipient{identity.Recipient()}))
+			w = assert.MustGet(Encrypt(&out, []age.Recipient{identity.Recipient()}))
 		case Armor:
 			w = armor.NewWriter(&out)
 		case Gzip:
 			w = gzip.NewWriter(&out)
 		case Zstd:
-			w = must(zstd.NewWriter(&out, zstd.WithWindowSize(1<<16), zstd.WithEncoderConcurrency(1)))
+			w = assert.MustGet(zstd.NewWriter(&out, zstd.WithWindowSize(1<<16), zstd.WithEncoderConcurrency(1)))
 		}
-		must(w.Write(b))
-		must(0, w.Close())
+		assert.MustGet(w.Write(b))
+		assert.MustGet(0, w.Close())
 		b = out.Bytes()
 	}
 	return b
@@ -76,12 +71,12 @@ func TestEveryFormIsReadAgain(t *testing.T) {
 	for _, layers := range [][]string{nil, {Gzip}, {Zstd}, {Age}, {Armor, Age}, {Age, Zstd}, {Gzip, Armor, Age, Zstd}} {
 		packed, dir, spoolDir := pack(content, layers...), t.TempDir(), t.TempDir()
 		file, pipe := filepath.Join(dir, "backup"), filepath.Join(dir, "pipe")
-		must(0, errors.Join(os.WriteFile(file, packed, 0o600), syscall.Mkfifo(pipe, 0o600)))
+		assert.MustGet(0, errors.Join(os.WriteFile(file, packed, 0o600), syscall.Mkfifo(pipe, 0o600)))
 		go os.WriteFile(pipe, packed, 0o600)
 		for _, from := range []struct {
 			name  string
 			stdin io.Reader
-		}{{file, nil}, {pipe, nil}, {StandardInput, iotest.HalfReader(bytes.NewReader(packed))}, {StandardInput, must(os.Open(file))}} {
+		}{{file, nil}, {pipe, nil}, {StandardInput, iotest.HalfReader(bytes.NewReader(packed))}, {StandardInput, assert.MustGet(os.Open(file))}} {
 			f, err := Open(t.Context(), from.name, Options{Stdin: from.stdin, Identities: knowing(stranger, identity), SpoolDir: spoolDir})
 			if err != nil || !slices.Equal(f.Layers, layers) {
 				t.Fatalf("%v from %s: %+v, %v", layers, from.name, f, err)
@@ -90,14 +85,14 @@ func TestEveryFormIsReadAgain(t *testing.T) {
 				if got, err := io.ReadAll(f); err != nil || !bytes.Equal(got, content) {
 					t.Fatalf("%v from %s: %d bytes, %v", layers, from.name, len(got), err)
 				}
-				if size := must(f.Seek(0, io.SeekEnd)); size != int64(len(content)) {
+				if size := assert.MustGet(f.Seek(0, io.SeekEnd)); size != int64(len(content)) {
 					t.Errorf("%v from %s: size %d", layers, from.name, size)
 				}
-				must(f.Seek(0, io.SeekStart))
-				must(f.Read(make([]byte, 1))) // as an upload that is broken off
-				must(f.Seek(0, io.SeekStart))
+				assert.MustGet(f.Seek(0, io.SeekStart))
+				assert.MustGet(f.Read(make([]byte, 1))) // as an upload that is broken off
+				assert.MustGet(f.Seek(0, io.SeekStart))
 			}
-			must(0, f.Close())
+			assert.MustGet(0, f.Close())
 		}
 	}
 }
@@ -105,12 +100,12 @@ func TestEveryFormIsReadAgain(t *testing.T) {
 func TestSpoolKeepsNothingReadable(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	f := must(Open(t.Context(), StandardInput, Options{Stdin: bytes.NewReader(content), SpoolDir: dir}))
+	f := assert.MustGet(Open(t.Context(), StandardInput, Options{Stdin: bytes.NewReader(content), SpoolDir: dir}))
 	defer f.Close()
-	must(io.ReadAll(f))
-	must(f.Seek(0, io.SeekStart))
-	kept := must(io.ReadAll(io.NewSectionReader(f.source.(*spool).file, 0, 1<<20)))
-	if names := must(os.ReadDir(dir)); len(names) > 0 || len(kept) < len(content) || bytes.Contains(kept, []byte("marker")) {
+	assert.MustGet(io.ReadAll(f))
+	assert.MustGet(f.Seek(0, io.SeekStart))
+	kept := assert.MustGet(io.ReadAll(io.NewSectionReader(f.source.(*spool).file, 0, 1<<20)))
+	if names := assert.MustGet(os.ReadDir(dir)); len(names) > 0 || len(kept) < len(content) || bytes.Contains(kept, []byte("marker")) {
 		t.Errorf("files %v, %d bytes, readable: %t", names, len(kept), bytes.Contains(kept, []byte("marker")))
 	}
 	_, err := Open(t.Context(), StandardInput, Options{Stdin: bytes.NewReader(content), SpoolDir: filepath.Join(dir, "none")})
@@ -134,9 +129,9 @@ func TestTruncationIsNamed(t *testing.T) {
 func TestErrorsNameTheCause(t *testing.T) {
 	t.Parallel()
 	var passphrase bytes.Buffer
-	to := must(age.NewScryptRecipient("secret"))
+	to := assert.MustGet(age.NewScryptRecipient("secret"))
 	to.SetWorkFactor(1)
-	must(0, must(age.Encrypt(&passphrase, to)).Close())
+	assert.MustGet(0, assert.MustGet(age.Encrypt(&passphrase, to)).Close())
 	damaged := pack(slices.Concat(content, content, content), Age)
 	damaged[1000]++
 	for want, c := range map[string]struct {
@@ -179,7 +174,7 @@ func TestKeyFiles(t *testing.T) {
 	t.Parallel()
 	secret, public := identity.String(), identity.Recipient().String()
 	path := filepath.Join(t.TempDir(), "keys")
-	write := func(text string) string { must(0, os.WriteFile(path, []byte(text), 0o600)); return path }
+	write := func(text string) string { assert.MustGet(0, os.WriteFile(path, []byte(text), 0o600)); return path }
 	for _, form := range []string{"KEY", "# created: today\r\nKEY\r\n", "\ufeff  KEY # ops\n\n", `"KEY"`} {
 		for _, spell := range []func(string) string{strings.ToLower, strings.ToUpper} {
 			if got, err := ReadIdentities(write(strings.Replace(form, "KEY", spell(secret), 1))); err != nil || got[0].(*age.X25519Identity).String() != secret {
@@ -191,7 +186,7 @@ func TestKeyFiles(t *testing.T) {
 		}
 	}
 	errorOf := func(_ any, err error) error { return err }
-	hybrid := must(age.GenerateHybridIdentity()).Recipient().String()
+	hybrid := assert.MustGet(age.GenerateHybridIdentity()).Recipient().String()
 	for want, err := range map[string]error{
 		"line 2: it is a secret key":      errorOf(ReadRecipients(write("\n" + secret))),
 		"contains no recipient":           errorOf(ReadRecipients(write("# none\n"))),

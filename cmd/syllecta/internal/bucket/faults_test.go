@@ -16,18 +16,10 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func init() { minio.DefaultRetryCap = time.Microsecond }
-
-func wantError(t *testing.T, err error, parts ...string) {
-	t.Helper()
-	for _, part := range parts {
-		if !strings.Contains(fmt.Sprint(err), part) {
-			t.Errorf("%q is missing in: %v", part, err)
-		}
-	}
-}
 
 func TestBucketInAnotherRegion(t *testing.T) {
 	for _, onlyHeadTells := range []bool{false, true} {
@@ -51,7 +43,7 @@ func TestBucketInAnotherRegion(t *testing.T) {
 			t.Fatalf("listed %v, %v", sizes, err)
 		}
 		_, err := s.open(t, Options{Region: "us-west-1"}).List(ctx)
-		wantError(t, err, "--s3-region eu-west-3", "to region us-west-1", "AWS_ACCESS_KEY_ID")
+		assert.ErrorContains(t, err, "--s3-region eu-west-3", "to region us-west-1", "AWS_ACCESS_KEY_ID")
 	}
 }
 
@@ -63,12 +55,12 @@ func TestErrorsNameTheProfile(t *testing.T) {
 	t.Setenv("AWS_ACCESS_KEY_ID", "")
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "")
 	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", file)
-	wantError(t, s.open(t, Options{}).Delete(t.Context(), "x"), "no credentials", "profile default in "+file)
+	assert.ErrorContains(t, s.open(t, Options{}).Delete(t.Context(), "x"), "no credentials", "profile default in "+file)
 	if err := os.WriteFile(file, []byte("[ops]\naws_access_key_id=a\naws_secret_access_key=s\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv("AWS_PROFILE", "ops")
-	wantError(t, s.open(t, Options{}).Delete(t.Context(), "x"), "region test", "profile ops in "+file, "--backup-bucket-rotates")
+	assert.ErrorContains(t, s.open(t, Options{}).Delete(t.Context(), "x"), "region test", "profile ops in "+file, "--backup-bucket-rotates")
 }
 
 func TestUploadOutlastsAFault(t *testing.T) {
@@ -93,7 +85,7 @@ func TestUploadOutlastsAFault(t *testing.T) {
 		if objects, _, _ := s.state(); err != nil || objects["p/x"] != "123456789" || len(waits) < 2 || waits[len(waits)-1] != nil {
 			t.Fatalf("%s: %v after %v; the store has %v", request, err, waits, objects)
 		}
-		wantError(t, waits[0], "SlowDown")
+		assert.ErrorContains(t, waits[0], "SlowDown")
 		left.Store(1 << 60)
 		if b.partTimeout = 20 * time.Millisecond; b.Put(t.Context(), "y", writing("123456789", nil)) == nil {
 			t.Errorf("%s: a lasting fault is no error", request)
@@ -156,7 +148,7 @@ func TestPartsFollowTheSize(t *testing.T) {
 		w.(*upload).sent = make([]minio.CompletePart, maxParts-2)
 		return writing("123456789", nil)(w)
 	}
-	wantError(t, b.Put(t.Context(), "x", withTwoPartsLeft), "larger parts")
+	assert.ErrorContains(t, b.Put(t.Context(), "x", withTwoPartsLeft), "larger parts")
 	if err := b.Put(t.Context(), "x", withTwoPartsLeft); err != nil {
 		t.Errorf("after an estimate that was too low: %v", err)
 	}

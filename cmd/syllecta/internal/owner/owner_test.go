@@ -8,19 +8,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 const nodeUser = 4711
-
-func check(t *testing.T, errs ...error) {
-	t.Helper()
-	for _, err := range errs {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-}
 
 // dirOf returns a new directory with these owners, and a function that gives the paths in it.
 func dirOf(t *testing.T, uid, gid int) func(string) string {
@@ -38,7 +30,7 @@ func wantOwner(t *testing.T, want string, paths ...string) {
 	t.Helper()
 	for _, path := range paths {
 		info, err := os.Lstat(path)
-		check(t, err)
+		assert.Must(t, err)
 		if got := fmt.Sprintf("%d:%d", statOf(info).Uid, statOf(info).Gid); got != want {
 			t.Errorf("%s belongs to %s, want %s", path, got, want)
 		}
@@ -47,13 +39,13 @@ func wantOwner(t *testing.T, want string, paths ...string) {
 
 func TestOnlyNewFilesAreHandedOver(t *testing.T) {
 	in, outside := dirOf(t, nodeUser, nodeUser), dirOf(t, 0, 0)
-	check(t, create(in("old")), create(in("replaced")), create(outside("a")), create(outside("b")))
+	assert.Must(t, create(in("old")), create(in("replaced")), create(outside("a")), create(outside("b")))
 	p := Watch(in("."))
-	check(t, os.Mkdir(in("dir"), 0o700), create(in("dir/new")), os.Link(in("dir/new"), in("shared")),
+	assert.Must(t, os.Mkdir(in("dir"), 0o700), create(in("dir/new")), os.Link(in("dir/new"), in("shared")),
 		create(in("tmp")), os.Rename(in("tmp"), in("replaced")),
 		os.Symlink(outside("a"), in("link")), os.Symlink(outside("."), in("links")), os.Symlink("old", in("inner")),
 		os.Link(outside("b"), in("hard")), os.Link(in("old"), in("old-again")))
-	check(t, p.HandOver())
+	assert.Must(t, p.HandOver())
 	wantOwner(t, "4711:4711", in("dir"), in("dir/new"), in("shared"), in("replaced"))
 	wantOwner(t, "0:0", in("old"), outside("."), outside("a"), outside("b"))
 }
@@ -61,13 +53,13 @@ func TestOnlyNewFilesAreHandedOver(t *testing.T) {
 func TestRenamedFilesStayRoots(t *testing.T) {
 	in := dirOf(t, nodeUser, nodeUser)
 	past := time.Unix(1e9, 0)
-	check(t, create(in("file")), create(in("reused")), os.Chtimes(in("reused"), past, past),
+	assert.Must(t, create(in("file")), create(in("reused")), os.Chtimes(in("reused"), past, past),
 		os.MkdirAll(in("dir/sub"), 0o700), create(in("dir/old")), os.MkdirAll(in("stays/sub"), 0o700))
 	p := Watch(in("."))
-	check(t, os.Rename(in("file"), in("file2")), os.Rename(in("dir"), in("dir2")), create(in("dir2/sub/new")),
+	assert.Must(t, os.Rename(in("file"), in("file2")), os.Rename(in("dir"), in("dir2")), create(in("dir2/sub/new")),
 		create(in("stays/sub/new")),
 		os.Rename(in("reused"), in("reused2")), os.WriteFile(in("reused2"), []byte("as a new file with an old inode"), 0o600))
-	check(t, p.HandOver())
+	assert.Must(t, p.HandOver())
 	wantOwner(t, "0:0", in("file2"), in("dir2"), in("dir2/old"), in("dir2/sub"), in("dir2/sub/new"), in("stays"), in("stays/sub"))
 	wantOwner(t, "4711:4711", in("stays/sub/new"), in("reused2"))
 }
@@ -75,8 +67,8 @@ func TestRenamedFilesStayRoots(t *testing.T) {
 func TestMissingPathsTakeTheOwnerOfTheirParent(t *testing.T) {
 	in := dirOf(t, nodeUser, nodeUser)
 	tree, file, unused := Watch(in("a/b")), Watch(in("kek")), Watch(in("never"))
-	check(t, os.MkdirAll(in("a/b"), 0o700), create(in("a/b/c")), create(in("kek")), create(in("beside")))
-	check(t, tree.HandOver(), file.HandOver(), unused.HandOver())
+	assert.Must(t, os.MkdirAll(in("a/b"), 0o700), create(in("a/b/c")), create(in("kek")), create(in("beside")))
+	assert.Must(t, tree.HandOver(), file.HandOver(), unused.HandOver())
 	wantOwner(t, "4711:4711", in("a"), in("a/b"), in("a/b/c"), in("kek"))
 	wantOwner(t, "0:0", in("beside"))
 }
@@ -93,11 +85,11 @@ func TestOnlyTheServiceGroupMayRead(t *testing.T) {
 	defer func(name string) { serviceGroup = name }(serviceGroup)
 	serviceGroup = group.Name
 	p := Watch(in("tls"))
-	check(t, os.Mkdir(in("tls"), 0o700), create(in("tls/kek")), create(in("tls/key")))
+	assert.Must(t, os.Mkdir(in("tls"), 0o700), create(in("tls/kek")), create(in("tls/key")))
 	key, err := os.Stat(in("tls/key"))
-	check(t, err)
+	assert.Must(t, err)
 	p.Keep(key)
-	check(t, os.Rename(in("tls/key"), in("tls/kept")), p.HandOver())
+	assert.Must(t, os.Rename(in("tls/key"), in("tls/kept")), p.HandOver())
 	wantOwner(t, "0:1", in("tls"), in("tls/kek"))
 	for name, want := range map[string]os.FileMode{"tls": 0o750, "tls/kek": 0o640, "tls/kept": 0o600} {
 		if info, err := os.Stat(in(name)); err != nil || info.Mode().Perm() != want {

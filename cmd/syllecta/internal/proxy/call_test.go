@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -22,9 +23,9 @@ func TestHTTPS(t *testing.T) {
 		if r.URL.Path == "/close" {
 			panic(http.ErrAbortHandler)
 		}
-		fmt.Fprintf(w, "%s %s %s", r.Proto, r.Host, get(io.ReadAll(r.Body)))
+		fmt.Fprintf(w, "%s %s %s", r.Proto, r.Host, assert.MustGet(io.ReadAll(r.Body)))
 	}, nil, overTLS)
-	direct := get(g.service.Client().Get(g.service.URL))
+	direct := assert.MustGet(g.service.Client().Get(g.service.URL))
 	direct.Body.Close()
 	if direct.ProtoMajor != 2 {
 		t.Fatalf("the service offers only %s, want HTTP/2", direct.Proto)
@@ -32,7 +33,7 @@ func TestHTTPS(t *testing.T) {
 	g.runs.Store(0)
 	for range 2 {
 		_, text := g.want(200, "POST /", "paid", user, key)
-		wantEqual(t, "body", text, "HTTP/1.1 shop.example paid")
+		assert.Equal(t, "body", text, "HTTP/1.1 shop.example paid")
 	}
 	g.wantRuns(1)
 	for i, c := range [][]string{{"POST", user, key + "2"}, {"POST", "X-" + key}, {"POST"}} {
@@ -49,9 +50,9 @@ func TestUntrustedCertificateReleases(t *testing.T) {
 	service.Config.ErrorLog = unlogged
 	service.StartTLS()
 	defer service.Close()
-	g := newRig(t, ok, func(c *Config) { c.Upstream = get(url.Parse(service.URL)) })
+	g := newRig(t, ok, func(c *Config) { c.Upstream = assert.MustGet(url.Parse(service.URL)) })
 	g.want(503, "POST /", "", user, key)
-	wantEqual(t, "state of the record", g.record().State, "absent")
+	assert.Equal(t, "state of the record", g.record().State, "absent")
 }
 
 // The caller sends the end of its upload only when the response has begun.
@@ -125,23 +126,23 @@ func TestTimeoutIsForEachSilence(t *testing.T) {
 	processing, keyless := bufio.NewReader(g.send("POST /processing", "", user, key+"2")), g.send("POST /", "")
 	time.Sleep(wait)
 	io.WriteString(upload, "x")
-	get(http.ReadResponse(processing, nil))
+	assert.MustGet(http.ReadResponse(processing, nil))
 	for name, res := range map[string]*http.Response{
-		"after an upload": response(upload), "after 102": get(http.ReadResponse(processing, nil)), "without a key": response(keyless),
+		"after an upload": response(upload), "after 102": assert.MustGet(http.ReadResponse(processing, nil)), "without a key": response(keyless),
 	} {
-		wantEqual(t, name+": status", res.StatusCode, 200)
+		assert.Equal(t, name+": status", res.StatusCode, 200)
 	}
 }
 
 func TestOneContinue(t *testing.T) {
 	t.Parallel()
-	g := newRig(t, func(w http.ResponseWriter, r *http.Request) { w.Write(get(io.ReadAll(r.Body))) }, nil)
+	g := newRig(t, func(w http.ResponseWriter, r *http.Request) { w.Write(assert.MustGet(io.ReadAll(r.Body))) }, nil)
 	for _, headers := range [][]string{{user, key}, nil} {
 		conn := g.begin("POST /", "", len("paid"), append(headers, "Expect: 100-continue")...)
 		responses := bufio.NewReader(conn)
-		first := get(http.ReadResponse(responses, nil))
+		first := assert.MustGet(http.ReadResponse(responses, nil))
 		io.WriteString(conn, "paid")
-		if second := get(http.ReadResponse(responses, nil)); first.StatusCode != 100 || second.StatusCode != 200 {
+		if second := assert.MustGet(http.ReadResponse(responses, nil)); first.StatusCode != 100 || second.StatusCode != 200 {
 			t.Errorf("with %q: got %s, then %s; want 100, then 200", headers, first.Status, second.Status)
 		}
 	}
@@ -150,10 +151,10 @@ func TestOneContinue(t *testing.T) {
 func TestNoEarlyHintsInHTTP10(t *testing.T) {
 	t.Parallel()
 	g := newRig(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusEarlyHints) }, nil)
-	conn := get(net.Dial("tcp", g.address))
+	conn := assert.MustGet(net.Dial("tcp", g.address))
 	defer conn.Close()
 	io.WriteString(conn, "GET / HTTP/1.0\r\n\r\n")
-	wantEqual(t, "status of the first response", response(conn).StatusCode, 200)
+	assert.Equal(t, "status of the first response", response(conn).StatusCode, 200)
 }
 
 func TestBrokenResponseWithoutKeyIsCounted(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -38,7 +39,7 @@ func TestServiceThatDropsChunksForConnectionClose(t *testing.T) {
 func TestOnlyListedServerErrorsRelease(t *testing.T) {
 	t.Parallel()
 	g := newRig(t, func(w http.ResponseWriter, r *http.Request) {
-		w.WriteHeader(get(strconv.Atoi(r.URL.Path[1:])))
+		w.WriteHeader(assert.MustGet(strconv.Atoi(r.URL.Path[1:])))
 	}, func(c *Config) { c.ReleaseStatuses = []int{503} })
 	for status, retry := range map[int]int{500: 409, 502: 409, 503: 503, 599: 409} {
 		path := strconv.Itoa(status)
@@ -69,7 +70,7 @@ func TestBrokenUpload(t *testing.T) {
 				io.WriteString(conn, c.response)
 				io.Copy(io.Discard, conn)
 			}, nil)
-			conn := get(net.Dial("tcp", g.address))
+			conn := assert.MustGet(net.Dial("tcp", g.address))
 			defer conn.Close()
 			// The chunked reader of net/http waits until it has filled its buffer.
 			fmt.Fprintf(conn, "POST / HTTP/1.1\r\nHost: a\r\n%s\r\n%s\r\n%s%s", user, key, c.framing, half+half)
@@ -127,7 +128,7 @@ func TestJobOutlivesItsCaller(t *testing.T) {
 				t.Error("half a response looks whole")
 			}
 			header, _ := g.want(200, "POST /", "", user, key)
-			wantEqual(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
+			assert.Equal(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
 		})
 	}
 }
@@ -150,7 +151,7 @@ func TestEndlessStreamEndsWithTheTimeout(t *testing.T) {
 		t.Errorf("the stream ended with %v, want %v", err, io.ErrUnexpectedEOF)
 	}
 	header, _ := g.want(200, "POST /", "", user, key)
-	wantEqual(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
+	assert.Equal(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
 }
 
 func TestWhichRequestsShareConnections(t *testing.T) {
@@ -230,7 +231,7 @@ func TestDrainFinishesSaves(t *testing.T) {
 	var draining, saved atomic.Bool
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
-		case !strings.Contains(string(get(io.ReadAll(r.Body))), `"token"`):
+		case !strings.Contains(string(assert.MustGet(io.ReadAll(r.Body))), `"token"`):
 			io.WriteString(w, `{"locked":true,"token":"00000000000000000000000000000001","fence":1,"leaseMs":600000,"takeover":false}`)
 		case draining.Load():
 			saved.Store(true)
@@ -241,7 +242,7 @@ func TestDrainFinishesSaves(t *testing.T) {
 	}))
 	defer node.Close()
 	g := newRig(t, ok, nil, func(g *rig) {
-		g.client = get(client.New(client.WithServers(node.URL), client.WithAPIKey("key"), client.WithTimeout(time.Second)))
+		g.client = assert.MustGet(client.New(client.WithServers(node.URL), client.WithAPIKey("key"), client.WithTimeout(time.Second)))
 	})
 	g.want(200, "POST /", "", user, key)
 	g.stop()

@@ -25,6 +25,7 @@ import (
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/client/idempotency"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const (
@@ -66,18 +67,18 @@ func newRig(t *testing.T, service http.HandlerFunc, change func(*Config), prepar
 		Config: idempotency.Config{
 			Scope: "s", Methods: []string{"POST"}, AtMostOnce: true, Logger: slog.New(slog.NewTextHandler(secretFree{t}, nil)),
 		},
-		Upstream: get(url.Parse(g.service.URL)), PrincipalHeader: "X-User", Timeout: patience, DrainTimeout: patience,
+		Upstream: assert.MustGet(url.Parse(g.service.URL)), PrincipalHeader: "X-User", Timeout: patience, DrainTimeout: patience,
 	}
 	if change != nil {
 		change(&config)
 	}
-	p := get(New(g.client, config))
+	p := assert.MustGet(New(g.client, config))
 	if g.service.EnableHTTP2 {
 		roots := x509.NewCertPool()
 		roots.AddCert(g.service.Certificate())
 		p.tls.RootCAs = roots
 	}
-	callers, metrics := get(net.Listen("tcp", "127.0.0.1:0")), get(net.Listen("tcp", "127.0.0.1:0"))
+	callers, metrics := assert.MustGet(net.Listen("tcp", "127.0.0.1:0")), assert.MustGet(net.Listen("tcp", "127.0.0.1:0"))
 	g.address, g.metrics = callers.Addr().String(), "http://"+metrics.Addr().String()
 	var ctx context.Context
 	ctx, g.stop = context.WithCancel(t.Context())
@@ -105,20 +106,6 @@ func (s secretFree) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-func get[T any](value T, err error) T {
-	if err != nil {
-		panic(err)
-	}
-	return value
-}
-
-func wantEqual[T comparable](t *testing.T, what string, got, want T) {
-	t.Helper()
-	if got != want {
-		t.Errorf("%s = %#v, want %#v", what, got, want)
-	}
-}
-
 // send writes a request as it is given, so that no client tidies or repeats it.
 func (g *rig) send(line, body string, headers ...string) net.Conn {
 	return g.begin(line, body, len(body), headers...)
@@ -126,7 +113,7 @@ func (g *rig) send(line, body string, headers ...string) net.Conn {
 
 // begin leaves the rest of a body of that length to its caller.
 func (g *rig) begin(line, body string, length int, headers ...string) net.Conn {
-	conn := get(net.Dial("tcp", g.address))
+	conn := assert.MustGet(net.Dial("tcp", g.address))
 	g.Cleanup(func() { conn.Close() })
 	conn.SetDeadline(time.Now().Add(patience))
 	headers = append(headers, "Host: shop.example", "Content-Length: "+strconv.Itoa(length))
@@ -135,7 +122,7 @@ func (g *rig) begin(line, body string, length int, headers ...string) net.Conn {
 }
 
 func response(conn net.Conn) *http.Response {
-	return get(http.ReadResponse(bufio.NewReader(conn), nil))
+	return assert.MustGet(http.ReadResponse(bufio.NewReader(conn), nil))
 }
 
 func (g *rig) want(status int, line, body string, headers ...string) (http.Header, string) {
@@ -165,9 +152,9 @@ func (g *rig) until(what string, holds func() bool) {
 }
 
 func (g *rig) page(path string) string {
-	res := get(http.Get(g.metrics + path))
+	res := assert.MustGet(http.Get(g.metrics + path))
 	defer res.Body.Close()
-	return res.Status + "\n" + string(get(io.ReadAll(res.Body)))
+	return res.Status + "\n" + string(assert.MustGet(io.ReadAll(res.Body)))
 }
 
 func (g *rig) counted(outcome string, status int) {
@@ -179,7 +166,7 @@ func (g *rig) counted(outcome string, status int) {
 // record is that of user and key.
 func (g *rig) record() *types.RecordState {
 	name := fmt.Sprintf("%.16x:k", sha256.Sum256([]byte("secret-of-ann")))
-	return get(g.client.Record(g.Context(), types.RecordQuery{Scope: "s", Key: name}))
+	return assert.MustGet(g.client.Record(g.Context(), types.RecordQuery{Scope: "s", Key: name}))
 }
 
 func ok(http.ResponseWriter, *http.Request) {}
@@ -203,11 +190,11 @@ func TestReplay(t *testing.T) {
 	first, zipped := g.want(200, "POST /", "paid", user, key, "Accept-Encoding: gzip")
 	again, same := g.want(200, "POST /", "paid", user, key, "Accept-Encoding: gzip")
 	_, plain := g.want(200, "POST /", "paid", user, key)
-	wantEqual(t, "replayed body with gzip", same, zipped)
-	wantEqual(t, "replayed body without gzip", plain, "paid")
-	wantEqual(t, "Set-Cookie of the first response", first.Get("Set-Cookie"), "a=b")
-	wantEqual(t, "Set-Cookie of the replay", again.Get("Set-Cookie"), "")
-	wantEqual(t, "state of the record", g.record().State, "completed")
+	assert.Equal(t, "replayed body with gzip", same, zipped)
+	assert.Equal(t, "replayed body without gzip", plain, "paid")
+	assert.Equal(t, "Set-Cookie of the first response", first.Get("Set-Cookie"), "a=b")
+	assert.Equal(t, "Set-Cookie of the replay", again.Get("Set-Cookie"), "")
+	assert.Equal(t, "state of the record", g.record().State, "completed")
 	g.want(422, "POST /", "other", user, key)
 	g.wantRuns(1)
 	g.want(200, "POST /", "paid", "X-User: bob", key)
@@ -220,15 +207,15 @@ func TestReplay(t *testing.T) {
 
 func TestLargeBodies(t *testing.T) {
 	t.Parallel()
-	g := newRig(t, func(w http.ResponseWriter, r *http.Request) { w.Write(get(io.ReadAll(r.Body))) }, nil)
+	g := newRig(t, func(w http.ResponseWriter, r *http.Request) { w.Write(assert.MustGet(io.ReadAll(r.Body))) }, nil)
 	large := strings.Repeat("x", 2<<20)
 	_, first := g.want(200, "POST /", large, user, key)
 	header, again := g.want(200, "POST /", large, user, key)
 	if first != large {
 		t.Errorf("the first body differs from the upload: got %d bytes, want %d", len(first), len(large))
 	}
-	wantEqual(t, "length of the replayed body", len(again), 0)
-	wantEqual(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
+	assert.Equal(t, "length of the replayed body", len(again), 0)
+	assert.Equal(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
 	g.want(422, "POST /", large+"y", user, key)
 	g.wantRuns(1)
 }
@@ -250,7 +237,7 @@ func TestOnePrincipal(t *testing.T) {
 	g.want(200, "POST /", "", key, "Cookie: theme=dark; sid=secret-of-ann")
 	g.want(200, "POST /", "", key, `Cookie: sid="secret-of-ann"; theme=light`)
 	g.wantRuns(1)
-	wantEqual(t, "state of the record", g.record().State, "completed")
+	assert.Equal(t, "state of the record", g.record().State, "completed")
 }
 
 func TestWhatTheServiceSees(t *testing.T) {
@@ -270,11 +257,11 @@ func TestWhatTheServiceSees(t *testing.T) {
 
 	g.want(200, "POST /", "", append(forged, user, key, "X-Forwarded-For: 192.0.2.1", "X-Forwarded-Proto: https", "X-Forwarded-Host: www.example")...)
 	r := <-seen
-	fence := get(strconv.ParseUint(r.Header.Get(fenceHeader), 10, 64))
+	fence := assert.MustGet(strconv.ParseUint(r.Header.Get(fenceHeader), 10, 64))
 	if fence == 9 || fence == 0 {
 		t.Errorf("fence = %d, want the lock's fence, which is neither 0 nor the forged 9", fence)
 	}
-	if next := get(g.client.Claim(t.Context(), "s", "next")).Lock.Fence(); fence >= next {
+	if next := assert.MustGet(g.client.Claim(t.Context(), "s", "next")).Lock.Fence(); fence >= next {
 		t.Errorf("fence = %d, want less than the next lock's %d", fence, next)
 	}
 	seen <- r
@@ -301,8 +288,8 @@ func TestNoGuessedTypeAfterEarlyHints(t *testing.T) {
 	}, nil)
 	for _, headers := range [][]string{nil, {user, key}} {
 		responses := bufio.NewReader(g.send("POST /", "", headers...))
-		get(http.ReadResponse(responses, nil))
-		if res := get(http.ReadResponse(responses, nil)); res.StatusCode != 200 || res.Header["Content-Type"] != nil {
+		assert.MustGet(http.ReadResponse(responses, nil))
+		if res := assert.MustGet(http.ReadResponse(responses, nil)); res.StatusCode != 200 || res.Header["Content-Type"] != nil {
 			t.Errorf("with %q: got %d %v, want 200 without Content-Type", headers, res.StatusCode, res.Header)
 		}
 	}
@@ -349,7 +336,7 @@ func TestNeverReachedReleases(t *testing.T) {
 		if header.Get("Retry-After") == "" {
 			t.Errorf("%s: headers = %v, want Retry-After", scheme, header)
 		}
-		wantEqual(t, scheme+": state of the record", g.record().State, "absent")
+		assert.Equal(t, scheme+": state of the record", g.record().State, "absent")
 		g.counted(unreached, 503)
 	}
 }
@@ -380,7 +367,7 @@ func TestUnknownOutcome(t *testing.T) {
 					}
 				})
 				header, text := g.want(c.status, "POST /", "", user, key)
-				wantEqual(t, "Content-Encoding", header.Get("Content-Encoding"), "")
+				assert.Equal(t, "Content-Encoding", header.Get("Content-Encoding"), "")
 				if !strings.Contains(text, "unknown") {
 					t.Errorf(`body = %s, want it to contain "unknown"`, text)
 				}
@@ -405,7 +392,7 @@ func TestServerErrorReleases(t *testing.T) {
 		w.WriteHeader(503)
 	}, nil)
 	g.want(503, "POST /", "", user, key)
-	wantEqual(t, "state of the record", g.record().State, "absent")
+	assert.Equal(t, "state of the record", g.record().State, "absent")
 }
 
 func TestStreams(t *testing.T) {
@@ -434,14 +421,14 @@ func TestStreams(t *testing.T) {
 				}
 				conn := g.send("POST /", "", headers...)
 				body := response(conn).Body
-				get(io.ReadFull(body, make([]byte, len("one\n"))))
+				assert.MustGet(io.ReadFull(body, make([]byte, len("one\n"))))
 				if end == "caller leaves" {
 					conn.Close()
 					g.want(409, "POST /", "", headers...)
 					close(goOn)
 					g.counted(ran, 200)
 					_, text := g.want(200, "POST /", "", headers...)
-					wantEqual(t, "body of the retry", text, "one\ntwo\n")
+					assert.Equal(t, "body of the retry", text, "one\ntwo\n")
 					return
 				}
 				close(goOn)
@@ -454,7 +441,7 @@ func TestStreams(t *testing.T) {
 					t.Errorf("rest of the stream = %q (%v), want %q and no error", rest, err, "two\n")
 				default:
 					_, text := g.want(200, "POST /", "", headers...)
-					wantEqual(t, "body of the retry", text, "one\ntwo\n")
+					assert.Equal(t, "body of the retry", text, "one\ntwo\n")
 				}
 			})
 		}
@@ -502,9 +489,9 @@ func TestFailOpen(t *testing.T) {
 				if r.URL.Path == "/close" {
 					panic(http.ErrAbortHandler)
 				}
-				fmt.Fprintf(w, "%s %s %q", get(io.ReadAll(r.Body)), r.Header.Get(keyHeader), r.Header[fenceHeader])
+				fmt.Fprintf(w, "%s %s %q", assert.MustGet(io.ReadAll(r.Body)), r.Header.Get(keyHeader), r.Header[fenceHeader])
 			}, func(config *Config) { config.FailOpen = c.failOpen }, func(g *rig) {
-				g.client = get(client.New(client.WithServers(address), client.WithAPIKey("key"), client.WithFailFast()))
+				g.client = assert.MustGet(client.New(client.WithServers(address), client.WithAPIKey("key"), client.WithFailFast()))
 			})
 			header, text := g.want(c.status, "POST /", "paid", user, key, fenceHeader+": 9")
 			if c.status == 503 {
@@ -517,7 +504,7 @@ func TestFailOpen(t *testing.T) {
 				return
 			}
 			g.counted(unprotected, 200)
-			wantEqual(t, "body, key and fence at the service", text, "paid k []")
+			assert.Equal(t, "body, key and fence at the service", text, "paid k []")
 			g.want(400, "POST /", "paid", key)
 			g.want(502, "POST /close", "", user, key)
 			g.wantRuns(2)
@@ -537,14 +524,14 @@ func TestDrain(t *testing.T) {
 		}
 		before := g.page("/readyz")
 		g.stop()
-		wantEqual(t, "status of /readyz before the drain", before[:3], "200")
-		wantEqual(t, "status of /readyz during the drain", g.page("/readyz")[:3], "503")
-		wantEqual(t, "status of /healthz during the drain", g.page("/healthz")[:3], "200")
+		assert.Equal(t, "status of /readyz before the drain", before[:3], "200")
+		assert.Equal(t, "status of /readyz during the drain", g.page("/readyz")[:3], "503")
+		assert.Equal(t, "status of /healthz during the drain", g.page("/healthz")[:3], "200")
 		close(goOn)
 		<-g.stopped
-		wantEqual(t, "state of the record after the drain", g.record().State, "completed")
+		assert.Equal(t, "state of the record after the drain", g.record().State, "completed")
 		if !callerLeaves {
-			wantEqual(t, "status of the drained request", response(conn).StatusCode, 200)
+			assert.Equal(t, "status of the drained request", response(conn).StatusCode, 200)
 		}
 	}
 }

@@ -6,6 +6,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 type logLines chan string
@@ -30,8 +32,8 @@ func TestLogOfABlockedKeyHasTheTrace(t *testing.T) {
 		}
 		for _, about := range []string{"no complete response", "owner="} {
 			line := <-lines
-			wantEqual(t, about+" in "+line, strings.Contains(line, about), true)
-			wantEqual(t, "the trace in "+line, regexp.MustCompile(`traceparent=\S*`).FindString(line), want)
+			assert.Equal(t, about+" in "+line, strings.Contains(line, about), true)
+			assert.Equal(t, "the trace in "+line, regexp.MustCompile(`traceparent=\S*`).FindString(line), want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func secretOf(t *testing.T, dir string, args ...string) string {
@@ -59,23 +60,18 @@ func TestStateAloneMakesNoSecret(t *testing.T) {
 func TestRenewalInTheDirectoryOfARelease(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
-	must := func(err error) {
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	secretOf(t, dir, "syllecta-0=syllecta-api", "syllecta-1=syllecta-api", "syllecta-2=syllecta-api,api.shop.svc,10.0.0.9")
-	must(os.Remove(filepath.Join(dir, secretStateFile)))
+	assert.Must(t, os.Remove(filepath.Join(dir, secretStateFile)))
 	program.Run(t, nil, "tls", "init", "--dir", dir, "syllecta-2b=syllecta-2.syllecta")
 	for _, end := range []string{".pem", ".key"} {
-		must(os.Rename(filepath.Join(dir, "syllecta-2b"+end), filepath.Join(dir, "syllecta-2"+end)))
+		assert.Must(t, os.Rename(filepath.Join(dir, "syllecta-2b"+end), filepath.Join(dir, "syllecta-2"+end)))
 	}
 	if secret := secretOf(t, dir, "syllecta-3=syllecta-api"); strings.Count(secret, "-http.key: ") != 4 {
 		t.Error("the Secret lacks some of the four pods")
 	}
 	old, _ := filepath.Glob(filepath.Join(dir, "syllecta-*"))
 	for _, file := range old {
-		must(os.Remove(file))
+		assert.Must(t, os.Remove(file))
 	}
 	if secret := secretOf(t, dir); secretType.FindString(secret) != `type: "Opaque"` || strings.Count(secret, "-http.key: ") != 4 {
 		t.Error("the Secret has another type than the release gave it, or lacks a pod")
@@ -84,7 +80,7 @@ func TestRenewalInTheDirectoryOfARelease(t *testing.T) {
 		t.Errorf("the id became %q", id)
 	}
 	for _, name := range []string{"api.shop.svc", "10.0.0.9", "syllecta-2.syllecta", "localhost"} {
-		must(clitest.ReadCert(t, dir, "syllecta-2-http.pem").VerifyHostname(name))
+		assert.Must(t, clitest.ReadCert(t, dir, "syllecta-2-http.pem").VerifyHostname(name))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/bench"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestBench runs the verb against a node that grants every claim. The names of the fields are fixed: scripts rely on them.
@@ -47,12 +48,12 @@ func TestBench(t *testing.T) {
 	if got := slices.Sorted(maps.Keys(latency)); !slices.Equal(got, want) {
 		t.Errorf("fields of latencyMs = %s, want %s", got, want)
 	}
-	checkEqual(t, "the field errors", string(all["errors"]), "{}")
+	assert.Equal(t, "the field errors", string(all["errors"]), "{}")
 
 	out, errText, code = program.Run(t, environ, moment...)
-	checkEqual(t, "exit code", code, cli.ExitOK)
-	checkEqual(t, "stderr", errText, "")
-	checkContains(t, "stdout", out, "leader    "+node.URL+", for the whole run")
+	assert.Equal(t, "exit code", code, cli.ExitOK)
+	assert.Equal(t, "stderr", errText, "")
+	assert.Contains(t, "stdout", out, "leader    "+node.URL+", for the whole run")
 }
 
 // TestBenchFailures has a node that refuses the whole load, and one that redirects to a stranger.
@@ -150,9 +151,9 @@ func TestBenchRefusals(t *testing.T) {
 	} {
 		fields := strings.Fields("bench " + args)
 		out, errText, code := program.Run(t, environ, fields...)
-		checkEqual(t, "exit code of bench "+args, code, cli.ExitUsage)
-		checkEqual(t, "stdout of bench "+args, out, "")
-		checkContains(t, "stderr of bench "+args, errText, want)
+		assert.Equal(t, "exit code of bench "+args, code, cli.ExitUsage)
+		assert.Equal(t, "stdout of bench "+args, out, "")
+		assert.Contains(t, "stderr of bench "+args, errText, want)
 	}
 	if len(node.Requests) != 0 {
 		t.Errorf("requests = %q, want none", node.Requests)
@@ -160,8 +161,8 @@ func TestBenchRefusals(t *testing.T) {
 
 	delete(environ, "SYLLECTA_API_KEY")
 	_, errText, code := program.Run(t, environ, "bench", "claim")
-	checkEqual(t, "exit code without a key", code, cli.ExitNotAuthorised)
-	checkContains(t, "stderr without a key", errText, "--api-key-file")
+	assert.Equal(t, "exit code without a key", code, cli.ExitNotAuthorised)
+	assert.Contains(t, "stderr without a key", errText, "--api-key-file")
 }
 
 func TestBenchScenariosComplete(t *testing.T) {
@@ -170,7 +171,7 @@ func TestBenchScenariosComplete(t *testing.T) {
 	if !slices.Equal(offers, bench.Scenarios) {
 		t.Errorf("offers = %q, want %q", offers, bench.Scenarios)
 	}
-	checkEqual(t, "directive", directive, clitest.NoFiles)
+	assert.Equal(t, "directive", directive, clitest.NoFiles)
 }
 
 // TestShowLoad follows a load for a quarter of a minute.

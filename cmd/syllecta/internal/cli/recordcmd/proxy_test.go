@@ -9,6 +9,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestProxyRefusesWrongFlags(t *testing.T) {
@@ -34,8 +35,8 @@ func TestProxyRefusesWrongFlags(t *testing.T) {
 	} {
 		name, _, _ := strings.Cut(flag, "=")
 		errText, code := start("right", flag)
-		checkEqual(t, "exit code with "+flag, code, cli.ExitUsage)
-		checkContains(t, "stderr with "+flag, errText, name)
+		assert.Equal(t, "exit code with "+flag, code, cli.ExitUsage)
+		assert.Contains(t, "stderr with "+flag, errText, name)
 		if strings.Contains(errText, "secret") {
 			t.Errorf("stderr with %s = %q, want it without the word secret", flag, errText)
 		}

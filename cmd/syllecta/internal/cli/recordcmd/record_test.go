@@ -7,6 +7,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestRecordVerbs(t *testing.T) {
@@ -128,5 +129,5 @@ func TestBodiesAsPeopleSaveThem(t *testing.T) {
 	if err == nil {
 		t.Fatal("error for invalid JSON = nil, want one that names line 2")
 	}
-	checkContains(t, "error for invalid JSON", err.Error(), "line 2")
+	assert.Contains(t, "error for invalid JSON", err.Error(), "line 2")
 }
