@@ -1,7 +1,6 @@
 package apidoc
 
 import (
-	"fmt"
 	"go/ast"
 	"go/parser"
 	"go/token"
@@ -14,8 +13,7 @@ import (
 // comments holds the Go comments that become the descriptions of the API. Only the first paragraph of a comment is used, so notes
 // for developers belong in a later paragraph.
 type comments struct {
-	// text maps a name to its comment. The name is that of a type, a field ("Plan.Name") or a handler, or it is a problem's
-	// code.
+	// text maps a name to its comment. The name is that of a type, a field ("Plan.Name") or a handler.
 	text map[string]string
 	// jsonNames maps the Go name of a field to its JSON name. All types share this map, so if two types have a field with
 	// the same Go name, the type that is read last wins.
@@ -30,7 +28,7 @@ func readComments() (*comments, error) {
 		jsonNames: make(map[string]string),
 		files:     make(map[string]string),
 	}
-	for _, pattern := range []string{"internal/*api/*.go", "types/*.go", "internal/problem/errors.go"} {
+	for _, pattern := range []string{"internal/*api/*.go", "types/*.go"} {
 		names, _ := filepath.Glob(pattern) // only a malformed pattern fails
 		for _, name := range names {
 			if strings.HasSuffix(name, "_test.go") {
@@ -58,38 +56,11 @@ func (c *comments) add(decl ast.Decl, file string) {
 		}
 	case *ast.GenDecl:
 		for _, spec := range decl.Specs {
-			switch spec := spec.(type) {
-			case *ast.ValueSpec:
-				c.addAdvice(spec)
-			case *ast.TypeSpec:
+			if spec, ok := spec.(*ast.TypeSpec); ok {
 				c.addType(spec, decl.Doc, file)
 			}
 		}
 	}
-}
-
-// addAdvice stores the advice for clients if spec declares a problem.Kind. The advice is the part of the comment after the first colon.
-func (c *comments) addAdvice(spec *ast.ValueSpec) {
-	if code := errorCode(spec); code != "" {
-		_, advice, _ := strings.Cut(firstParagraph(spec.Doc), ": ")
-		c.text[code] = advice
-	}
-}
-
-// errorCode returns the code in the declaration of a problem.Kind, or "" if spec declares something else.
-func errorCode(spec *ast.ValueSpec) string {
-	if len(spec.Values) != 1 {
-		return ""
-	}
-	pointer, ok := spec.Values[0].(*ast.UnaryExpr)
-	if !ok {
-		return ""
-	}
-	kind, ok := pointer.X.(*ast.CompositeLit)
-	if !ok || fmt.Sprint(kind.Type) != "Kind" {
-		return ""
-	}
-	return strings.Trim(kind.Elts[0].(*ast.BasicLit).Value, `"`)
 }
 
 // addType stores the comment on a type. If the type is a struct in the package api/types, addType also stores the comments

@@ -152,22 +152,6 @@ func headersOut(op *operation) []string {
 	return names
 }
 
-// retryAdvice says what a client should do after a problem that has no advice of its own.
-var retryAdvice = map[problem.RetryClass]string{
-	problem.RetryNever: "Fix the cause before you retry.",
-	problem.RetrySafe:  "Retry later.",
-	problem.RetryUnknown: "You can safely retry a read, a webhook, a request with a `token`, or a claim with the same `owner`. " +
-		"For any other request, first check whether it was applied.",
-	problem.RetryElsewhere: "Resend the request to the URL in `Location`.",
-}
-
-func (d *description) adviceOn(k *problem.Kind) string {
-	if advice := d.comments.of(k.Code); advice != "" {
-		return advice
-	}
-	return retryAdvice[k.Retry]
-}
-
 // openAPI returns the content of openapi.json.
 func (d *description) openAPI() []byte {
 	// Describe the responses first, so that their schemas get the plain type names. If a request uses the same type but
@@ -540,7 +524,7 @@ func (d *description) problems() (all []object) {
 			"code", k.Code,
 			"status", int64(k.Status),
 			"title", k.Title,
-			"advice", d.comments.of(k.Code),
+			"advice", adviceByCode[k.Code],
 			"retry", retryNames[k.Retry],
 			"pause", k.Retry == problem.RetrySafe && k.RetryAfter > 0,
 		))
@@ -554,7 +538,7 @@ func (d *description) codeSchema() object {
 	var meanings object
 	for _, k := range problem.Kinds {
 		codes = append(codes, k.Code)
-		meanings.add(k.Code, k.Title+". "+d.adviceOn(k))
+		meanings.add(k.Code, k.Title+". "+adviceByCode[k.Code])
 	}
 	return obj("type", "string", "enum", codes, "x-enumDescriptions", meanings)
 }

@@ -123,7 +123,7 @@ func (d *description) problemTable() string {
 	b.WriteString("| Status | Code | Meaning | What to do |\n|---|---|---|---|")
 	byStatus := func(a, b *problem.Kind) int { return a.Status - b.Status }
 	for _, k := range slices.SortedStableFunc(slices.Values(problem.Kinds), byStatus) {
-		fmt.Fprintf(&b, "\n| %d | `%s` | %s. | %s |", k.Status, k.Code, k.Title, d.adviceOn(k))
+		fmt.Fprintf(&b, "\n| %d | `%s` | %s. | %s |", k.Status, k.Code, k.Title, adviceByCode[k.Code])
 	}
 	return b.String()
 }

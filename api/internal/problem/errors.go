@@ -32,8 +32,7 @@ type Kind struct {
 	RetryAfter time.Duration // 0 means that there is no Retry-After
 }
 
-// These are the kinds of problems, ordered by status. A kind has a comment if its RetryClass alone does not tell clients
-// what to do. The first paragraph of that comment appears in the API reference.
+// These are the kinds of problems, ordered by status. Each needs advice for the API reference, in apidoc/advice.go.
 var (
 	NotLeader = &Kind{"not_leader", http.StatusTemporaryRedirect, "Not the leader", RetryElsewhere, 0}
 
@@ -42,17 +41,13 @@ var (
 	InvalidField = &Kind{"invalid_field", http.StatusBadRequest, "Invalid field", RetryNever, 0}
 	UnknownField = &Kind{"unknown_field", http.StatusBadRequest, "Unknown field", RetryNever, 0}
 
-	// InvalidSignature: check the source's secret. The status is 401 for Discord and for Shopify's compliance topics.
 	InvalidSignature  = &Kind{"invalid_signature", http.StatusBadRequest, "Invalid signature", RetryNever, 0}
 	UnreadableWebhook = &Kind{"unreadable_webhook", http.StatusBadRequest, "Malformed webhook body", RetryNever, 0}
 	MissingEventID    = &Kind{"missing_event_id", http.StatusBadRequest,
 		"Missing event id (only from nodes older than 0.5.0)", RetryNever, 0}
 
-	// InvalidAPIKey: check the API key or admin token.
-	InvalidAPIKey = &Kind{"invalid_api_key", http.StatusForbidden, "Missing or invalid credentials", RetryNever, 0}
-	// Forbidden: use an API key with the required permission, or the admin token.
-	Forbidden = &Kind{"forbidden", http.StatusForbidden, "Permission denied", RetryNever, 0}
-	// TenantSuspended: contact an admin. You can still complete work that is in progress.
+	InvalidAPIKey   = &Kind{"invalid_api_key", http.StatusForbidden, "Missing or invalid credentials", RetryNever, 0}
+	Forbidden       = &Kind{"forbidden", http.StatusForbidden, "Permission denied", RetryNever, 0}
 	TenantSuspended = &Kind{"tenant_suspended", http.StatusForbidden, "Tenant is suspended", RetryNever, 0}
 
 	NotFound      = &Kind{"not_found", http.StatusNotFound, "Not found", RetryNever, 0}
@@ -60,23 +55,18 @@ var (
 
 	MethodNotAllowed = &Kind{"method_not_allowed", http.StatusMethodNotAllowed, "Method not allowed", RetryNever, 0}
 
-	// LockLost: stop the work. Another client is now allowed to do it.
-	LockLost = &Kind{"lock_lost", http.StatusConflict, "Lock is no longer held", RetryNever, 0}
-	// AlreadyCompleted: claim the key to retrieve the saved result.
+	LockLost         = &Kind{"lock_lost", http.StatusConflict, "Lock is no longer held", RetryNever, 0}
 	AlreadyCompleted = &Kind{"already_completed", http.StatusConflict, "Already completed with a different result",
 		RetryNever, 0}
 	InProgress = &Kind{"in_progress", http.StatusConflict, "Another request holds the lock",
 		RetrySafe, time.Second}
-	Conflict = &Kind{"conflict", http.StatusConflict, "Conflict with the current state", RetryNever, 0}
-	// LimitReached: delete objects that you no longer need.
-	LimitReached = &Kind{"limit_reached", http.StatusConflict, "Resource limit reached", RetryNever, 0}
-	// UpgradePending: retry after all nodes are upgraded.
+	Conflict       = &Kind{"conflict", http.StatusConflict, "Conflict with the current state", RetryNever, 0}
+	LimitReached   = &Kind{"limit_reached", http.StatusConflict, "Resource limit reached", RetryNever, 0}
 	UpgradePending = &Kind{"upgrade_pending", http.StatusConflict, "Cluster upgrade is not complete", RetrySafe, 0}
 
 	BodyTooLarge         = &Kind{"body_too_large", http.StatusRequestEntityTooLarge, "Body is too large", RetryNever, 0}
 	UnsupportedMediaType = &Kind{"unsupported_media_type", http.StatusUnsupportedMediaType,
 		"Unsupported media type or encoding", RetryNever, 0}
-	// FingerprintMismatch: use a new key for a request with different content.
 	FingerprintMismatch = &Kind{"fingerprint_mismatch", http.StatusUnprocessableEntity,
 		"Key was already used for a different request", RetryNever, 0}
 
@@ -93,15 +83,11 @@ var (
 	Internal = &Kind{"internal", http.StatusInternalServerError, "Internal server error", RetryUnknown, 0}
 	NoLeader = &Kind{"no_leader", http.StatusServiceUnavailable, "No leader available", RetrySafe, time.Second}
 	Busy     = &Kind{"busy", http.StatusServiceUnavailable, "Cluster is busy", RetrySafe, time.Second}
-	// RedirectExpired: resend the request to its original URL.
-	//
 	// The status is 503 rather than 403, because clients do not retry after a 403.
 	RedirectExpired = &Kind{"redirect_expired", http.StatusServiceUnavailable, "Redirect is no longer valid",
 		RetrySafe, time.Second}
-	// NoKEK: configure the key-encryption keys on the node.
 	NoKEK = &Kind{"no_kek", http.StatusServiceUnavailable, "Key-encryption key is missing",
 		RetrySafe, time.Minute}
-	// SourceNotReady: add a secret to the source.
 	SourceNotReady = &Kind{"source_not_ready", http.StatusServiceUnavailable,
 		"Source cannot verify signatures yet", RetrySafe, time.Minute}
 	VerifierUnavailable = &Kind{"verifier_unavailable", http.StatusServiceUnavailable,
