@@ -41,7 +41,7 @@ func (g goClient) start(ctx context.Context, dir string) (*system, error) {
 
 // client returns a client without retries, so that a failed request makes the measurement invalid.
 func (c *ourCluster) client() (*client.Client, error) {
-	return client.New(client.WithServers(c.urls...), client.WithAPIKey(c.apiKey), client.WithoutRetries())
+	return c.clientWith(client.WithAPIKey(c.apiKey), client.WithoutRetries())
 }
 
 func (c *ourCluster) dial(_ context.Context, t task) ([]claim, func(), error) {

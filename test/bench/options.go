@@ -79,7 +79,7 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.IntVar(&o.isolation, "isolation", 0,
 		"instead: measure a destination beside three dead ones, each with this `number` of due events")
 	flags.StringVar(&only, "only", "",
-		"`names` of the peers to measure, of "+strings.Join(peerNames, ",")+" (default all but "+followerName+")")
+		"`names` of the peers to measure, of "+strings.Join(peerNames, ",")+" (default all but "+strings.Join(tlsNames, ",")+")")
 	flags.StringVar(&o.dir, "dir", os.TempDir(), "`directory`, on a real disk, for everybody's data")
 	flags.StringVar(&o.syllecta, "syllecta", "", "`path` of our binary (default: build it)")
 	flags.StringVar(&o.baseline, "baseline", "", "`path` of another binary of ours to measure beside it")
@@ -192,9 +192,7 @@ func (o options) wants(name string) bool {
 		return false
 	}
 	if len(o.only) == 0 {
-		// The peer followerName calls Syllecta over TLS. It is left out by default, because no other system is measured with
-		// TLS.
-		return name != followerName
+		return !slices.Contains(tlsNames, name)
 	}
 	return slices.Contains(o.only, name)
 }

@@ -93,13 +93,23 @@ var peerNames = slices.Concat(ourNames, []string{
 })
 
 // ourNames are the names of the peers that are Syllecta itself. They differ in how the nodes are called.
-var ourNames = []string{ourName, goClientName, redisEndpointName, followerName, tsPrefix + clientRow, pythonPrefix + clientRow}
+var ourNames = slices.Concat(
+	[]string{ourName, goClientName, redisEndpointName}, tlsNames, []string{tsPrefix + clientRow, pythonPrefix + clientRow},
+)
+
+// tlsNames are the peers that use TLS. They are measured only if -only names them, because no other product is measured with TLS.
+var tlsNames = []string{followerName, balancerName, goBalancerName}
+
+// directNames maps each peer with TLS to the peer whose workers call the leader directly, without TLS.
+var directNames = map[string]string{followerName: ourName, balancerName: ourName, goBalancerName: goClientName}
 
 const (
-	ourName           = "syllecta"      // our nodes, called over plain HTTP
-	goClientName      = "go-client"     // our nodes, called through api/client
-	redisEndpointName = "lock-listener" // our nodes, called by a Redis client
-	followerName      = "tls-follower"  // our nodes, called by HTTPS through a follower; measured only if -only names it
+	ourName           = "syllecta"               // our nodes, called over plain HTTP
+	goClientName      = "go-client"              // our nodes, called through api/client
+	redisEndpointName = "lock-listener"          // our nodes, called by a Redis client
+	followerName      = "tls-follower"           // our nodes, called by HTTPS through a follower
+	balancerName      = "tls-balancer"           // our nodes, called by HTTPS through HAProxy
+	goBalancerName    = "go-client-tls-balancer" // our nodes, called by api/client through HAProxy
 	// baselineSuffix is appended to the name of a peer that uses the binary of -baseline or the clients of
 	// -baseline-clients.
 	baselineSuffix = "-baseline"
@@ -142,6 +152,8 @@ func newPeers(o options) []peer {
 		goClient{ours}, goClient{before},
 		redisEndpoint{ours}, redisEndpoint{before},
 		tlsFollower{ours}, tlsFollower{before},
+		tlsBalancer{ours}, tlsBalancer{before},
+		goClientBalancer{tlsBalancer{ours}}, goClientBalancer{tlsBalancer{before}},
 		&etcd{}, &nats{}, &postgres{maxConnections: o.mostConnections()}, &redis{}, &redis{replicas: 2},
 		languageClient{ours, ts}, languageClient{before, ts.from(o.clients)}, languageRedis{&redis{}, ts},
 		languageClient{ours, python}, languageClient{before, python.from(o.clients)}, languageRedis{&redis{}, python},

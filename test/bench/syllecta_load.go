@@ -26,8 +26,8 @@ type ourCluster struct {
 }
 
 // clientWith returns a client of all nodes.
-func (c *ourCluster) clientWith(credential client.Option) (*client.Client, error) {
-	options := []client.Option{client.WithServers(c.urls...), credential}
+func (c *ourCluster) clientWith(more ...client.Option) (*client.Client, error) {
+	options := append([]client.Option{client.WithServers(c.urls...)}, more...)
 	if c.caFile != "" {
 		options = append(options, client.WithCAFile(c.caFile))
 	}

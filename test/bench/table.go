@@ -81,8 +81,9 @@ func (r *results) printRatios(w io.Writer, all map[string]series) {
 
 // isComparedWith reports whether the table compares the Syllecta variant named `ours` with the system named `other`. It does
 // if `other` is the baseline of that variant, or is another product whose client is in the same programming language.
+// A variant with TLS is also compared with the same workers without TLS.
 func isComparedWith(ours, other string) bool {
-	if other == ours+baselineSuffix {
+	if other == ours+baselineSuffix || other == directNames[ours] {
 		return true
 	}
 	name := strings.TrimSuffix(other, baselineSuffix)

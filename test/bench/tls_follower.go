@@ -24,9 +24,8 @@ func (tlsFollower) settings() string {
 func (tlsFollower) work() []string { return []string{jobWork} }
 
 func (f tlsFollower) start(ctx context.Context, dir string) (*system, error) {
-	secured := *f.syllecta
-	secured.tlsDir = filepath.Join(dir, "tls")
-	if err := secured.makeCertificates(ctx); err != nil {
+	secured, err := f.withTLS(ctx, dir)
+	if err != nil {
 		return nil, err
 	}
 	c, err := secured.startNodes(ctx, dir, 3, false, "--followers=forward")
@@ -34,6 +33,13 @@ func (f tlsFollower) start(ctx context.Context, dir string) (*system, error) {
 		return nil, err
 	}
 	return &system{servers: c.servers, connect: reconnecting(c.dialFollower)}, nil
+}
+
+// withTLS returns a copy of s whose nodes use TLS, with new certificates below dir.
+func (s *syllecta) withTLS(ctx context.Context, dir string) (*syllecta, error) {
+	secured := *s
+	secured.tlsDir = filepath.Join(dir, "tls")
+	return &secured, secured.makeCertificates(ctx)
 }
 
 func (s *syllecta) makeCertificates(ctx context.Context) error {
@@ -77,6 +83,11 @@ func (c *ourCluster) dialFollower(ctx context.Context, t task) ([]claim, func(),
 	if err != nil {
 		return nil, nil, err
 	}
+	return c.dialHTTPS(ctx, t, c.urls[(leader+1)%len(c.urls)])
+}
+
+// dialHTTPS connects the workers to a server whose certificate is from the cluster's CA.
+func (c *ourCluster) dialHTTPS(ctx context.Context, t task, url string) ([]claim, func(), error) {
 	ca, err := os.ReadFile(c.caFile)
 	if err != nil {
 		return nil, nil, err
@@ -86,6 +97,6 @@ func (c *ourCluster) dialFollower(ctx context.Context, t task) ([]claim, func(),
 		return nil, nil, errors.New("ca.pem has no certificate")
 	}
 	dialer := &tls.Dialer{Config: &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS13}}
-	host := strings.TrimPrefix(c.urls[(leader+1)%len(c.urls)], "https://")
+	host := strings.TrimPrefix(url, "https://")
 	return c.connectWorkers(t, func() (net.Conn, error) { return dialer.DialContext(ctx, "tcp", host) })
 }
