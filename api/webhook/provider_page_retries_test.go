@@ -11,8 +11,6 @@ func retriesSection(t *testing.T) string {
 	t.Helper()
 	var page strings.Builder
 	page.WriteString(`
-<a id="who-sends-again"></a>
-
 ## Provider retries
 
 If Syllecta rejects a webhook, for example with 429 or 507, the event is lost unless the provider retries. The same can happen if Syllecta returns 503 or

@@ -70,8 +70,6 @@ For Clerk, Resend and other senders that use Svix, specify ` + "`standardwebhook
 The provider receives its response from Syllecta, and never sees your service's response. This affects libraries that reply in the webhook response.
 For example, Telegraf does so for some Telegram updates, such as a button press. To disable that, set ` + "`webhookReply: false`" + ` in its ` + "`telegram`" + ` options.
 
-<a id="a-secret-that-looks-wrong"></a>
-
 ## Warnings about secrets
 
 If a secret does not look like the provider's signing secret, Syllecta accepts it but shows a warning. The warning appears in the Backoffice (the web UI),
@@ -89,8 +87,6 @@ A secret can be wrong even if there is no warning. Only a real webhook from the 
 
 If you have Syllecta [re-sign](#re-signing) deliveries in the provider's format, it checks the secret for that in the same way.
 The API returns that warning in the destination's ` + "`resignWarning`" + ` field.
-
-<a id="what-is-verified"></a>
 
 ## Signature verification
 
@@ -114,8 +110,6 @@ The table uses these terms:
 	pageGaps = `
 The tests also sign requests with the Go libraries of Stripe, Standard Webhooks, Svix and Twilio ([test/signers](../test/signers)), and use Mailgun's library
 to verify the signatures that they generate.
-
-<a id="ids-of-events"></a>
 
 ## Event ids
 
@@ -257,7 +251,7 @@ func providersPage(t *testing.T) string {
 		}
 	}
 	return pageHead + secrets.String() + pageDetails + details.String() + pageGaps + fineTypesSection() + resigningSection() +
-		"\n<a id=\"what-signatures-leave-open\"></a>\n\n## Known limitations\n\n" +
+		"\n## Known limitations\n\n" +
 		"Some providers do not sign the whole request, and a few have other limitations that affect your service:\n\n" + gaps.String() + retriesSection(t) + limitsPage()
 }
 

@@ -1,8 +1,12 @@
 package main
 
 import (
+	"cmp"
+	"encoding/json"
+	"fmt"
 	"io/fs"
-	"regexp"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,9 +16,7 @@ import (
 )
 
 func newManual(t *cli.Terminal) *cobra.Command {
-	pages, _ := fs.Glob(docs.Pages, "*.md") // Glob fails only for an invalid pattern
-	below, _ := fs.Glob(docs.Pages, "*/*.md")
-	pages = append(pages, below...)
+	index, indexErr := readManualIndex()
 	return &cobra.Command{
 		Use:   "manual [PAGE]",
 		Short: "Read the built-in manual",
@@ -25,11 +27,14 @@ PAGE can be a path from a warning, a link from another page, or an alert's runbo
 		Example: `  syllecta manual
   syllecta manual emergencies/disk-full.md | less`,
 		Args:      cobra.MaximumNArgs(1),
-		ValidArgs: pages,
+		ValidArgs: index.pages,
 		RunE: cli.Verb(func(_ *cobra.Command, args []string) (err error) {
-			text := []byte(strings.Join(pages, "\n") + "\n")
+			if indexErr != nil {
+				return indexErr
+			}
+			text := []byte(strings.Join(index.pages, "\n") + "\n")
 			if len(args) > 0 {
-				if text, err = readSection(pages, args[0]); err != nil {
+				if text, err = index.read(args[0]); err != nil {
 					return err
 				}
 			}
@@ -39,37 +44,63 @@ PAGE can be a path from a warning, a link from another page, or an alert's runbo
 	}
 }
 
-// movedSection matches the list item that a page keeps for a section that has moved: the section's anchors, and a link to its
-// new place.
-var movedSection = regexp.MustCompile(`(?m)^- ((?:<a id="[^"]+"></a>)+)\[[^\]]*\]\(([^)]+)\)`)
-
-// readSection returns the page that has a link's subject today. That is the link's own page, unless its section has moved.
-func readSection(pages []string, link string) ([]byte, error) {
-	page, err := readPage(pages, link)
-	if err != nil {
-		return nil, err
-	}
-	_, anchor, _ := strings.Cut(link, "#")
-	for _, item := range movedSection.FindAllStringSubmatch(string(page), -1) {
-		anchors, newLink := item[1], item[2]
-		if strings.Contains(anchors, `id="`+anchor+`"`) {
-			return readPage(pages, newLink)
-		}
-	}
-	return page, nil
+// manualIndex finds the pages of the built-in manual.
+type manualIndex struct {
+	pages []string
+	moved map[string]string
 }
 
-// readPage returns the page that a link names. Links between pages are relative, so it compares only the ends of the paths.
-func readPage(pages []string, link string) ([]byte, error) {
-	name, _, _ := strings.Cut(link, "#")
-	if _, below, found := strings.Cut(name, "docs/"); found {
+func readManualIndex() (manualIndex, error) {
+	text, err := docs.Pages.ReadFile("moved.json")
+	if err != nil {
+		return manualIndex{}, fmt.Errorf("reading the table of moved pages: %w", err)
+	}
+	var index manualIndex
+	if err := json.Unmarshal(text, &index.moved); err != nil {
+		return manualIndex{}, fmt.Errorf("parsing the table of moved pages: %w", err)
+	}
+	top, _ := fs.Glob(docs.Pages, "*.md") // Glob fails only for an invalid pattern
+	below, _ := fs.Glob(docs.Pages, "*/*.md")
+	// A file at the former path of a page only points visitors of the repository to the new one.
+	isPointer := func(page string) bool { return index.moved[page] != "" }
+	index.pages = slices.DeleteFunc(append(top, below...), isPointer)
+	return index, nil
+}
+
+// find returns the page that has a link's subject today.
+func (index manualIndex) find(link string) (page string, found bool) {
+	name, anchor, _ := strings.Cut(link, "#")
+	if _, below, inDocs := strings.Cut(name, "docs/"); inDocs {
 		name = below
 	}
-	name = strings.TrimSuffix(strings.TrimLeft(name, "./"), ".md")
-	for _, page := range pages {
-		if strings.HasSuffix("/"+page, "/"+name+".md") {
-			return docs.Pages.ReadFile(page)
+	name = strings.TrimLeft(name, "./")
+	name = index.fullPath(strings.TrimSuffix(name, ".md") + ".md")
+
+	current := cmp.Or(index.moved[name+"#"+anchor], index.moved[name], name)
+	page, _, _ = strings.Cut(current, "#")
+	return page, slices.Contains(index.pages, page)
+}
+
+// fullPath adds the folder that a relative link leaves out. It prefers a current page to a former one, and among those the last
+// in the alphabet, so that "tutorial.md" is the webhook tutorial in every release.
+func (index manualIndex) fullPath(name string) string {
+	paths := append(slices.Sorted(maps.Keys(index.moved)), index.pages...)
+	if slices.Contains(paths, name) {
+		return name
+	}
+	for _, path := range slices.Backward(paths) {
+		if strings.HasSuffix(path, "/"+name) {
+			return path
 		}
 	}
-	return nil, cli.UsageErrorf("the manual has no page %q; list the pages with: syllecta manual", cli.Shorten(link))
+	return name
+}
+
+// read returns the text of the page that a link names.
+func (index manualIndex) read(link string) ([]byte, error) {
+	page, found := index.find(link)
+	if !found {
+		return nil, cli.UsageErrorf("the manual has no page %q; list the pages with: syllecta manual", cli.Shorten(link))
+	}
+	return docs.Pages.ReadFile(page)
 }

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"go/ast"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -40,31 +42,52 @@ func TestManualPrintsPages(t *testing.T) {
 	}
 }
 
-// TestMovedSectionsOpen follows every moved anchor. The command compares only the ends of paths, so a new page with the name of
-// another one could capture a link.
-func TestMovedSectionsOpen(t *testing.T) {
+// TestReleasedNamesOpen checks that each name which a release accepted leads to the same subject, with and without its folder.
+// Each line of the list has a link, and the page that 0.11.0 printed for it.
+func TestReleasedNamesOpen(t *testing.T) {
 	t.Parallel()
-	list, _, _ := program.Run(t, nil, "manual")
-	pages := strings.Fields(list)
-	moved := 0
-	for _, name := range pages {
-		page, _ := docs.Pages.ReadFile(name) // the command has listed it
-		for _, item := range movedSection.FindAllStringSubmatch(string(page), -1) {
-			moved++
-			oldLink := name + "#" + strings.Split(item[1], `"`)[1]
-			newPage, _, _ := strings.Cut(item[2], "#")
-			want, err := docs.Pages.ReadFile(path.Join(path.Dir(name), newPage))
-			if err != nil {
-				t.Errorf("%s: %v", oldLink, err)
+	index, err := readManualIndex()
+	if err != nil {
+		t.Fatal(err)
+	}
+	list, err := os.ReadFile("testdata/manual_0.11.0.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for line := range strings.Lines(string(list)) {
+		link, printed, _ := strings.Cut(strings.TrimSpace(line), " ")
+		want, _, _ := strings.Cut(cmp.Or(index.moved[printed], printed), "#")
+		if got, found := index.find(link); !found || got != want {
+			t.Errorf("%s leads to %s (found: %v), want %s", link, got, found, want)
+		}
+	}
+}
+
+// TestLinksBetweenPagesOpen passes each link of the manual to the command. The command does not know which page a link comes
+// from, so a page with the name of another one could capture it.
+func TestLinksBetweenPagesOpen(t *testing.T) {
+	t.Parallel()
+	index, err := readManualIndex()
+	if err != nil {
+		t.Fatal(err)
+	}
+	linkToPage := regexp.MustCompile(`\]\(([\w./-]+\.md)`)
+	checked := 0
+	for _, page := range index.pages {
+		text, _ := docs.Pages.ReadFile(page) // the index has listed it
+		for _, m := range linkToPage.FindAllStringSubmatch(string(text), -1) {
+			want := path.Join(path.Dir(page), m[1])
+			if !slices.Contains(index.pages, want) {
 				continue
 			}
-			if got, err := readSection(pages, oldLink); err != nil || string(got) != string(want) {
-				t.Errorf("%s does not print %s (%v)", oldLink, newPage, err)
+			checked++
+			if got, _ := index.find(m[1]); got != want {
+				t.Errorf("the link %s in %s prints %s; write it as ../%s", m[1], page, got, want)
 			}
 		}
 	}
-	if moved == 0 {
-		t.Error("found no moved section")
+	if checked == 0 {
+		t.Error("found no link")
 	}
 }
 
@@ -119,5 +142,5 @@ func TestPointersOpen(t *testing.T) {
 
 func hasAnchor(page, anchor string) bool {
 	plain := regexp.MustCompile(`[^\w\n# -]`).ReplaceAllString(strings.ToLower(page), "")
-	return strings.Contains(strings.ReplaceAll(plain, " ", "-"), "#-"+anchor+"\n") || strings.Contains(page, `<a id="`+anchor+`">`)
+	return strings.Contains(strings.ReplaceAll(plain, " ", "-"), "#-"+anchor+"\n")
 }

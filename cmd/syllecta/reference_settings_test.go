@@ -14,8 +14,6 @@ import (
 
 const settingsIntro = `# Reference of node settings
 
-<a id="all-settings"></a>
-
 This page lists every configuration setting of a node. To change a setting for the whole cluster, add its TOML key under ` + "`[settings]`" + ` in
 ` + "`cluster.toml`" + `, and [run ` + "`syllecta cluster up`" + `](../tasks/configure.md#apply-a-change).
 

@@ -50,15 +50,10 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// forwardingPages only lead from released links to the current pages.
-var forwardingPages = []string{
-	"OPERATIONS.md", "SETTINGS.md", "tasks/lock-listener.md",
-	"examples/checkout-go/README.md", "examples/checkout-python/README.md", "examples/checkout-typescript/README.md",
-}
-
 // TestContentsListAllPages keeps a new page from being one that no reader finds.
 func TestContentsListAllPages(t *testing.T) {
 	t.Parallel()
+	moved := movedLinks(t)
 	docs := os.DirFS("../../docs")
 	contents, err := fs.ReadFile(docs, "README.md")
 	if err != nil {
@@ -68,7 +63,7 @@ func TestContentsListAllPages(t *testing.T) {
 		if err == nil && entry.IsDir() && slices.Contains(installedDirs, entry.Name()) {
 			return fs.SkipDir
 		}
-		unlisted := name == "README.md" || slices.Contains(forwardingPages, name)
+		unlisted := name == "README.md" || moved["docs/"+name] != ""
 		if path.Ext(name) == ".md" && !unlisted && !strings.Contains(string(contents), "]("+name+")") {
 			t.Errorf("docs/README.md has no link to %s", name)
 		}

@@ -150,7 +150,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The Redis-compatible endpoint of {{ $labels.node }} ({{ $labels.instance }}) cannot serve some commands."
-          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/lock-listener.md#watch-it
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/REDIS-LOCKS.md#monitor-and-troubleshoot-the-endpoint
 
       # The alert stays for an hour, because a blocked caller may not try again soon.
       - alert: SyllectaKeysBlocked
@@ -253,7 +253,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The nodes of {{ $labels.job }} have different values for a setting that must match. Run syllecta doctor to see which."
-          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/SETTINGS.md#equal-settings
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/configure.md#settings-that-must-match-on-all-nodes
 
       - alert: SyllectaClockOff
         expr: max without (code, severity) (syllecta_warnings{code="clock_off"}) > 0
@@ -268,7 +268,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "A certificate of {{ $labels.node }} ({{ $labels.instance }}) expires soon."
-          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-the-certificates-of-a-node
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-node-certificates
 
       # The warning becomes an error three days before the expiry. After the expiry, the node can no longer be scraped.
       - alert: SyllectaCertificateEnds
@@ -278,7 +278,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "A certificate of {{ $labels.instance }} has expired or is about to. Renew it now."
-          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-the-certificates-of-a-node
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-node-certificates
 
       - alert: SyllectaBackupUploadFailing
         expr: max without (code, severity) (syllecta_warnings{code="backup_upload_failing"}) > 0
@@ -318,7 +318,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.node }} ({{ $labels.instance }}) still has erased data in its files, long after their scrub was due. Check its log."
-          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/ERASURE.md#when-the-bytes-are-gone
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/ERASURE.md#when-deleted-data-leaves-the-disk
 
       - alert: SyllectaKekMissing
         expr: max without (code, severity) (syllecta_warnings{code="kek_missing"}) > 0
@@ -389,7 +389,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.job }} rejects the signatures of {{ $labels.provider }}. Check whether a secret has changed."
-          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#refused-webhooks
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#rejected-webhooks
 
       - alert: SyllectaWarningsStale
         expr: increase(syllecta_warning_rounds_total[5m]) == 0 and on (job, instance) up == 1

@@ -92,7 +92,7 @@ tests:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
               summary: The Redis-compatible endpoint of node1 (host1) cannot serve some commands.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/lock-listener.md#watch-it
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/REDIS-LOCKS.md#monitor-and-troubleshoot-the-endpoint
 
   - name: KeysBlocked
     interval: 1m
@@ -285,7 +285,7 @@ tests:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
               summary: The nodes of bad have different values for a setting that must match. Run syllecta doctor to see which.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/SETTINGS.md#equal-settings
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/configure.md#settings-that-must-match-on-all-nodes
 
   - name: ClockOff
     interval: 1m
@@ -314,7 +314,7 @@ tests:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
               summary: A certificate of node1 (host1) expires soon.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-the-certificates-of-a-node
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-node-certificates
 
   - name: BackupUploadFailing
     interval: 1m
@@ -389,7 +389,7 @@ tests:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
               summary: node1 (host1) still has erased data in its files, long after their scrub was due. Check its log.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/ERASURE.md#when-the-bytes-are-gone
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/ERASURE.md#when-deleted-data-leaves-the-disk
 
   - name: KekMissing
     interval: 1m
@@ -506,7 +506,7 @@ tests:
           - exp_labels: {severity: ticket, job: bad, provider: stripe}
             exp_annotations:
               summary: bad rejects the signatures of stripe. Check whether a secret has changed.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#refused-webhooks
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#rejected-webhooks
 
   - name: a dead node is named, and is not also reported as unreachable
     interval: 1m
@@ -596,21 +596,21 @@ tests:
           - exp_labels: {severity: page, job: bad, instance: host1}
             exp_annotations:
               summary: A certificate of host1 has expired or is about to. Renew it now.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-the-certificates-of-a-node
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-node-certificates
       - alertname: SyllectaCertificateEnds
         eval_time: 10m
         exp_alerts:
           - exp_labels: {severity: page, job: bad, instance: host1}
             exp_annotations:
               summary: A certificate of host1 has expired or is about to. Renew it now.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-the-certificates-of-a-node
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-node-certificates
       - alertname: SyllectaCertificateEnds
         eval_time: 30m
         exp_alerts:
           - exp_labels: {severity: page, job: bad, instance: host1}
             exp_annotations:
               summary: A certificate of host1 has expired or is about to. Renew it now.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-the-certificates-of-a-node
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/keys.md#renew-node-certificates
       - {alertname: SyllectaNoLeader, eval_time: 30m, exp_alerts: []}
 
   - name: the expired certificate of one node does not hide that the others have stopped

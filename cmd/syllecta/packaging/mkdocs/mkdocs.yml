@@ -27,7 +27,7 @@ extra_javascript: [moved.js]
 markdown_extensions:
   - toc: {permalink: true, toc_depth: 3}
 
-hooks: [github_markdown.py, offline_search.py, checks.py]
+hooks: [github_markdown.py, offline_search.py, redirects.py, checks.py]
 
 plugins:
   - search:
@@ -40,10 +40,6 @@ extra:
   polyfills: [search/worker.js] # written by offline_search.py
   # The weight of a page in the search is that of the first pattern that matches, or 1. A weight of 0 leaves the page out.
   search_weights:
-    OPERATIONS.md: 0
-    SETTINGS.md: 0
-    tasks/lock-listener.md: 0
-    examples/checkout-*: 0
     CONTENTS.md: 0
     CHANGELOG.md: 0.15
     ARCHITECTURE.md: 0.2
@@ -57,13 +53,7 @@ extra:
     reference/commands.md: 0.6
     examples/*: 0.7
 
-# These pages only forward released links. TestNavigationMatchesContents compares nav with docs/README.md.
-not_in_nav: |
-  /OPERATIONS.md
-  /SETTINGS.md
-  /tasks/lock-listener.md
-  /examples/checkout-*/README.md
-
+# TestNavigationMatchesContents compares nav with docs/README.md.
 nav:
   - Getting started:
       - Introduction: README.md

@@ -1,11 +1,17 @@
-// Forwards a link to a section that has moved. The old page has a list item with the section's anchors, followed by a link to its new place.
-function forwardMovedSection() {
-  const anchor = document.getElementById(location.hash.slice(1));
-  const link = anchor?.matches("li > span:empty") && anchor.parentElement.querySelector("a");
-  if (link) {
-    location.replace(link.href);
+// Forwards a link to a page or section that has moved. redirects.py lists the new URLs by their old fragments, with "" for a whole page.
+function forwardMovedLink() {
+  const moved = JSON.parse(document.querySelector('meta[name="moved"]')?.content ?? "{}");
+  const target = moved[location.hash] ?? moved[""];
+  if (!target) {
+    return;
   }
+  const url = new URL(target, location.href);
+  const sectionKeptItsName = !(location.hash in moved) && !url.hash;
+  if (sectionKeptItsName) {
+    url.hash = location.hash;
+  }
+  location.replace(url);
 }
 
-forwardMovedSection();
-addEventListener("hashchange", forwardMovedSection);
+forwardMovedLink();
+addEventListener("hashchange", forwardMovedLink);
