@@ -84,7 +84,7 @@ var conversations = [][2]string{
 	{"*1\r\n$1\r\nabc", "-ERR Protocol error…"},
 	{"*0\r\n", "-ERR Protocol error…"},
 	{"*00000000000", "-ERR Protocol error…"},
-	{"POST / HTTP/1.1\r\n\r\n" + signIn, "-ERR Protocol error: this port takes Redis commands…REDIS-LOCKS.md|"},
+	{"POST / HTTP/1.1\r\n\r\n" + signIn, "-ERR Protocol error: this port takes Redis commands…idempotency/redis-locks.md|"},
 	{"*1\r\n$8000\r\n" + strings.Repeat("x", maxAnonymousBytes), "-NOAUTH Authentication required.|"},
 	{strings.Repeat(encode("RESET"), 100) + signIn, "+RESET|…|-NOAUTH Authentication required.|"},
 	{signIn + encode("EVALSHA "+strings.ToUpper(exactHash([]byte("release")))+" 1 k v"), "+OK|:1|"},

@@ -1,5 +1,5 @@
 // Package redis is the Redis-compatible endpoint. It speaks enough of the Redis protocol to serve the libraries that implement locks
-// on Redis. It stores no values and runs no scripts. docs/REDIS-LOCKS.md lists the commands and libraries that work.
+// on Redis. It stores no values and runs no scripts. docs/idempotency/redis-locks.md lists the commands and libraries that work.
 //
 // # Request path
 //

@@ -120,7 +120,7 @@ func failure(text string) reply {
 }
 
 // page is the URL of the documentation, to which refusals point.
-const page = "https://github.com/syllecta/syllecta/blob/main/docs/REDIS-LOCKS.md"
+const page = "https://github.com/syllecta/syllecta/blob/main/docs/idempotency/redis-locks.md"
 
 // refusal returns the error reply to a command or an argument that the endpoint does not support.
 func refusal(format string, args ...any) reply {

@@ -2,7 +2,7 @@ package webhook
 
 import "fmt"
 
-// limitsPage is the part of PROVIDERS.md about limits.
+// limitsPage is the part of webhooks/providers.md about limits.
 func limitsPage() string {
 	return fmt.Sprintf(`
 ## Limits
@@ -29,8 +29,8 @@ are dropped. If the copies of the query string total more than %d MiB, the query
 
 ### Body formats
 
-A body must be UTF-8, or declare the charset ISO-8859-1. This rule does not apply to [batches](webhooks/receiving.md#batches), or to
-[raw sources](webhooks/receiving.md#raw-deliveries), which deliver the provider's original body.
+A body must be UTF-8, or declare the charset ISO-8859-1. This rule does not apply to [batches](receiving.md#batches), or to
+[raw sources](receiving.md#raw-deliveries), which deliver the provider's original body.
 
 When Syllecta builds an event's `+"`payload`"+`, it reads bytes that are not valid UTF-8 as Latin-1. It does the same when it splits a batch of several
 events for a raw source.
@@ -40,7 +40,7 @@ their signatures match a truncated or extended body.
 
 ### Payload sizes by provider
 
-A body of up to 1 MiB always fits. A larger body fits if it compresses well enough. See [Maximum payload size](webhooks/receiving.md#maximum-payload-size).
+A body of up to 1 MiB always fits. A larger body fits if it compresses well enough. See [Maximum payload size](receiving.md#maximum-payload-size).
 Event size is limited because each event is one entry in the Raft log, which every node holds in memory.
 
 | Provider | Sends up to | Fits |

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// retriesSection is the part of PROVIDERS.md about retries.
+// retriesSection is the part of webhooks/providers.md about retries.
 func retriesSection(t *testing.T) string {
 	t.Helper()
 	var page strings.Builder

@@ -14,12 +14,12 @@ import (
 
 //go:generate go test -run ProvidersPage -write-providers
 
-var writePage = flag.Bool("write-providers", false, "write PROVIDERS.md anew")
+var writePage = flag.Bool("write-providers", false, "write webhooks/providers.md anew")
 
 // TestProvidersPage keeps the page about providers what the table says.
 func TestProvidersPage(t *testing.T) {
 	t.Parallel()
-	const path = "../../docs/PROVIDERS.md"
+	const path = "../../docs/webhooks/providers.md"
 	page := providersPage(t)
 	if *writePage {
 		if err := os.WriteFile(path, []byte(page), 0o600); err != nil {
@@ -31,17 +31,17 @@ func TestProvidersPage(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(kept) != page {
-		t.Error("PROVIDERS.md is not what the table of providers says: run go generate ./...")
+		t.Error("webhooks/providers.md is not what the table of providers says: run go generate ./...")
 	}
 }
 
 const (
 	pageHead = `# Providers
 
-Syllecta verifies [webhooks](WEBHOOKS.md) from the providers on this page. Use the page to find your provider's signing secret, and to look up how its
+Syllecta verifies [webhooks](overview.md) from the providers on this page. Use the page to find your provider's signing secret, and to look up how its
 events are [verified](#signature-verification), [deduplicated](#event-ids) and [retried](#provider-retries).
 
-**If your sender is not listed here,** see [Connect another sender](webhooks/other-senders.md). It has options to copy for Xero, WooCommerce, Okta and many others.
+**If your sender is not listed here,** see [Connect another sender](other-senders.md). It has options to copy for Xero, WooCommerce, Okta and many others.
 
 To receive webhooks from a provider:
 
@@ -53,7 +53,7 @@ To receive webhooks from a provider:
 3. Enter the URL that the command prints in the provider's webhook settings.
 
 Stripe does not guarantee the order of its events, so your handler should fetch the current object. To preserve the order in which they
-arrive, see [Order Stripe's events](tasks/webhooks.md#order-stripes-events).
+arrive, see [Order Stripe's events](sources.md#order-stripes-events).
 
 ## Supported providers
 
@@ -95,8 +95,8 @@ PayPal's certificate.
 
 The table uses these terms:
 
-- **Event id** is the value that Syllecta uses to detect [duplicates](webhooks/duplicates-and-replay.md#deduplication).
-- **Tolerance** is how far a signed timestamp can differ from the current time, according to [the nodes' clocks](emergencies/wrong-clocks.md).
+- **Event id** is the value that Syllecta uses to detect [duplicates](duplicates-and-replay.md#deduplication).
+- **Tolerance** is how far a signed timestamp can differ from the current time, according to [the nodes' clocks](../emergencies/wrong-clocks.md).
   To change it, configure the source's
   ` + "`toleranceSeconds`" + ` option.
 - **Tested with** is the origin of the signatures in Syllecta's tests:
@@ -108,13 +108,13 @@ The table uses these terms:
 |---|---|---|---|---|
 `
 	pageGaps = `
-The tests also sign requests with the Go libraries of Stripe, Standard Webhooks, Svix and Twilio ([test/signers](../test/signers)), and use Mailgun's library
+The tests also sign requests with the Go libraries of Stripe, Standard Webhooks, Svix and Twilio ([test/signers](../../test/signers)), and use Mailgun's library
 to verify the signatures that they generate.
 
 ## Event ids
 
 Syllecta drops a webhook as a duplicate if the source has already received its event id within the
-[dedupe window](webhooks/duplicates-and-replay.md#deduplication), which is 7 days by default. The [table above](#signature-verification) lists each
+[dedupe window](duplicates-and-replay.md#deduplication), which is 7 days by default. The [table above](#signature-verification) lists each
 provider's id.
 
 For example, for Shopify, Syllecta uses the first of these headers that the request contains:
@@ -130,7 +130,7 @@ The rest of this section covers special cases.
 If an event has no id, Syllecta assigns the id ` + "`sha256:…`" + `. This is a hash of the event's content, excluding the fields that change between retries.
 An id that is longer than 512 bytes, or contains control characters, is replaced by its hash.
 
-Some providers send several events in one request, called a [batch](webhooks/receiving.md#batches). If Syllecta cannot read an item in a batch, it treats
+Some providers send several events in one request, called a [batch](receiving.md#batches). If Syllecta cannot read an item in a batch, it treats
 the item as an event without an id. Bytes that are not valid UTF-8 are read as Latin-1.
 
 HubSpot is an exception if it signs a batch with its weaker version 1 or 2 signature. An item without ` + "`eventId`" + ` then causes Syllecta to
@@ -170,11 +170,11 @@ If the content is identical too, as with Square's test button, the second event 
 ### Sources with a dedupe setting
 
 The following events have a more precise id than the one in the main table. This applies to every source, except
-[older sources](UPGRADING-OLDER.md#configure-dedupe-on-older-sources) that have no ` + "`dedupe`" + ` setting.
+[older sources](../tasks/upgrade-older.md#configure-dedupe-on-older-sources) that have no ` + "`dedupe`" + ` setting.
 
 | Event | Id |
 |---|---|
-| Generic, without an id in the body or the options | The ` + "`webhook-id`" + ` or ` + "`Idempotency-Key`" + ` header, which is treated as a guessed id, and is [not trusted](webhooks/duplicates-and-replay.md#trusted-ids) |
+| Generic, without an id in the body or the options | The ` + "`webhook-id`" + ` or ` + "`Idempotency-Key`" + ` header, which is treated as a guessed id, and is [not trusted](duplicates-and-replay.md#trusted-ids) |
 | Meta leads and Instagram comments | The field and the id of the lead or comment; the entry's time is ignored |
 | Zendesk events (not triggers) | The id in the body; the content must also match |
 | Zoom events without a ` + "`uuid`" + ` | The hash of the body, excluding a recording's token and links |
@@ -187,7 +187,7 @@ the events. The source shows the warning ` + "`source_dropping`" + ` from the fi
 
 If your service can handle both versions, one source is enough. Otherwise, create a separate source for the new version:
 
-1. In your service, [run each event's handler once](idempotency/using-once.md), with the provider's ` + "`id`" + ` as the key for ` + "`once`" + `.
+1. In your service, [run each event's handler once](../idempotency/using-once.md), with the provider's ` + "`id`" + ` as the key for ` + "`once`" + `.
    Do not use the ` + "`Idempotency-Key`" + ` header,
    because the two sources send different values for the same event.
    Specify a TTL that keeps the results until you have finished step 4. The default is only one day.
@@ -201,7 +201,7 @@ If your service can handle both versions, one source is enough. Otherwise, creat
 3. Wait until the old source has delivered all events from before you added the new endpoint. Then deploy the version of your service that handles the
    new API version, configured with the new source's signing secret.
 4. Run ` + "`syllecta source enable stripe/new --tenant shop`" + `. Your service receives the held events, and skips those that it has already handled.
-5. Delete the old endpoint at Stripe. Then [ignore](tasks/webhooks.md#replay-or-ignore-events) the old source's queued events, because the new source
+5. Delete the old endpoint at Stripe. Then [ignore](sources.md#replay-or-ignore-events) the old source's queued events, because the new source
    has already delivered them.
 
 If a single source has already dropped events, set up the second source, and have Stripe resend those events to the new endpoint.
@@ -259,7 +259,7 @@ func providersPage(t *testing.T) string {
 func resigningSection() string {
 	var b strings.Builder
 	b.WriteString("\n## Re-signing\n\n" +
-		"A [raw source](webhooks/receiving.md#raw-deliveries) delivers the provider's original body. Syllecta can [re-sign](webhooks/receiving.md#re-signing)\n" +
+		"A [raw source](receiving.md#raw-deliveries) delivers the provider's original body. Syllecta can [re-sign](receiving.md#re-signing)\n" +
 		"such a delivery in the provider's format, using your service's secret.\n" +
 		"The table lists the headers that Syllecta writes, and whether re-signing works with `syllecta listen`.\n\n" +
 		"| Provider | Headers | Works with a listener |\n|---|---|---|\n")

@@ -90,7 +90,7 @@ func routed(t *testing.T, r Router, header, body string) (routes []Route) {
 	return routes
 }
 
-// fineExamples are also the examples of PROVIDERS.md.
+// fineExamples are also the examples of webhooks/providers.md.
 var fineExamples = []struct{ provider, header, body, want string }{
 	{"adyen", "", `{"notificationItems":[{"NotificationRequestItem":{"eventCode":"CANCEL_OR_REFUND","success":"false"}}]}`, "CANCEL_OR_REFUND:false"},
 	{"adyen", "", `{"type":"balancePlatform.transfer.updated","data":{"status":"booked"}}`, "balancePlatform.transfer.updated:booked"},
@@ -182,7 +182,7 @@ func TestOrderKeys(t *testing.T) {
 func fineTypesSection() string {
 	var b strings.Builder
 	b.WriteString("\n## Fine types\n\nSome providers use one event type for different things. To let you route these events separately, Syllecta adds a\n" +
-		"[`fineType`](webhooks/routing.md#fine-types), which consists of the provider's type, a colon, and a detail from the payload.\n" +
+		"[`fineType`](routing.md#fine-types), which consists of the provider's type, a colon, and a detail from the payload.\n" +
 		"For example, a Mailgun `failed` event whose `/event-data/severity` is `permanent` has the fine type `failed:permanent`.\n\n" +
 		"Each row below lists the possible details for a type. Syllecta checks them in that order, and uses the first that is present:\n\n" +
 		"- For a JSON Pointer, the detail is the value at that pointer.\n" +
@@ -191,7 +191,7 @@ func fineTypesSection() string {
 		"Twilio's fine types start with `callback` instead of the type. For example, a `RecordingStatus` of `completed` results in\n" +
 		"`callback:recording.completed`, where `recording.` is the prefix shown before the pointer. In Twilio's table, \"none\" means an event without a type.\n\n" +
 		"To distinguish events that are not listed here, use a\n" +
-		"[filter](webhooks/routing.md#filter-by-payload-fields).\n")
+		"[filter](routing.md#filter-by-payload-fields).\n")
 	for _, name := range slices.Sorted(maps.Keys(fineRules)) {
 		var examples []string
 		for _, c := range fineExamples {

@@ -12,12 +12,12 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// TestApplyTheManual follows docs/SETUP.md. No webhook arrives, so nothing is delivered.
+// TestApplyTheManual follows docs/tasks/tenants-as-code.md. No webhook arrives, so nothing is delivered.
 func TestApplyTheManual(t *testing.T) {
 	testcluster.Long(t)
 	testcluster.NotUnderRace(t, "it only drives another program")
 	n := newOneNode(t)
-	page := mdtest.Read(t, "docs/SETUP.md")
+	page := mdtest.Read(t, "docs/tasks/tenants-as-code.md")
 	save := func(text string) { n.check(os.WriteFile(filepath.Join(n.dir, "setup.toml"), []byte(text), 0o600)) }
 	defer n.start(n.example, "ready to use")()
 	n.env = append(n.env, "SYLLECTA_SERVER="+n.url, "SYLLECTA_ADMIN_TOKEN_FILE=secrets/admin-token",

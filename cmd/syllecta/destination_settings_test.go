@@ -256,12 +256,12 @@ func hasJSONField(object reflect.Type, want string) bool {
 }
 
 func (c *settingCheck) checkManual() {
-	page, err := os.ReadFile("../../docs/SETUP.md")
+	page, err := os.ReadFile("../../docs/tasks/tenants-as-code.md")
 	assert.Must(c.t, err)
 	_, row, _ := strings.Cut(string(page), "| `[[tenants.sources.destinations]]`")
 	row, _, _ = strings.Cut(row, "\n")
 	if !strings.Contains(row, "`"+c.name+"`") {
-		c.t.Errorf("docs/SETUP.md lacks %s among the fields of a destination", c.name)
+		c.t.Errorf("docs/tasks/tenants-as-code.md lacks %s among the fields of a destination", c.name)
 	}
 }
 

@@ -20,7 +20,8 @@ func TestManualPrintsPages(t *testing.T) {
 	links := map[string]string{
 		"../tasks/keys.md#your-own-ca": "tasks/keys.md", "node-down.md": "emergencies/node-down.md", "disk-full": "emergencies/disk-full.md",
 		"https://github.com/syllecta/syllecta/blob/main/docs/SETTINGS.md#equal-settings": "tasks/configure.md",
-		"WEBHOOKS.md#sign-afresh": "webhooks/receiving.md", "WEBHOOKS.md#delivery": "WEBHOOKS.md", "WEBHOOKS.md#unknown": "WEBHOOKS.md",
+		"OPERATIONS.md#memory-full": "emergencies/memory-full.md", "TUTORIAL": "idempotency/tutorial.md", "once": "idempotency/cron-jobs.md",
+		"WEBHOOKS.md#sign-afresh": "webhooks/receiving.md", "WEBHOOKS.md#delivery": "webhooks/overview.md", "WEBHOOKS.md#unknown": "webhooks/overview.md",
 	}
 	list, _, _ := program.Run(t, nil, "manual")
 	for page := range strings.FieldsSeq(list) {

@@ -27,7 +27,7 @@ var metricSections = []struct{ heading, pattern, note string }{
 		"Each operation in a batch is counted under its own route, and the batch itself is counted under `route=\"/v1/batch\"`. Exclude that\n" +
 			"route when you sum requests."},
 	{"Record and lock metrics", "fsm_(record|locks)|lock_",
-		"Commands sent to the [Redis-compatible endpoint](../REDIS-LOCKS.md#monitor-and-troubleshoot-the-endpoint) are included in the request metrics, under\n" +
+		"Commands sent to the [Redis-compatible endpoint](../idempotency/redis-locks.md#monitor-and-troubleshoot-the-endpoint) are included in the request metrics, under\n" +
 			"`route=\"lock-listener\"`."},
 	{"Webhook metrics", "webhook_|deliver|fsm_events|kek_",
 		"To see whether webhooks are piling up, watch these metrics:\n\n" +
@@ -41,7 +41,7 @@ var metricSections = []struct{ heading, pattern, note string }{
 			"leases and TTLs use."},
 	{"Disk, memory and CPU metrics", "disk_|store_|memory_|process_|scrub_|snapshot_", ""},
 	{"Backup metrics", "backup", "A node exports these metrics only if [scheduled backups](../tasks/backup.md) are enabled on it."},
-	{"Proxy metrics", "proxy_", "[`syllecta proxy`](../PROXY.md#metrics) serves these metrics at its `--metrics-listen` address. Nodes do not export them."},
+	{"Proxy metrics", "proxy_", "[`syllecta proxy`](../idempotency/proxy.md#metrics) serves these metrics at its `--metrics-listen` address. Nodes do not export them."},
 	{"Warning metrics", "warning", "The [alerts](operating-details.md#warnings-as-metrics) are based on these metrics."},
 	{"Cluster health metrics", "",
 		"The *cluster's date* is the time of day that the cluster takes from a majority of the voters' clocks. See\n" +

@@ -19,7 +19,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// askBankSearchLag is the search lag of ask-bank.sh in docs/tasks/once.md.
+// askBankSearchLag is the search lag of ask-bank.sh in docs/idempotency/cron-jobs.md.
 const askBankSearchLag = 15 * time.Minute
 
 // blockUnderHeading returns the first code block in a syntax, such as "sh", in a section of a page in docs.
@@ -28,7 +28,7 @@ func blockUnderHeading(t *testing.T, page, heading, syntax string) string {
 	return mdtest.Read(t, "docs/"+page).Section(heading).Code(syntax)
 }
 
-// scriptDir is the working directory for the commands of docs/tasks/once.md. It comes first in their PATH.
+// scriptDir is the working directory for the commands of docs/idempotency/cron-jobs.md. It comes first in their PATH.
 type scriptDir struct {
 	tenant tenant
 	path   string
@@ -76,7 +76,7 @@ func askBankScript(t *testing.T) string {
 	if exec.Command("date", "-d", "2026-12-01T00:00:00Z").Run() != nil {
 		testcluster.Missing(t, "GNU date is not installed")
 	}
-	return blockUnderHeading(t, "tasks/once.md", "Reconcile before a payment runs again", "sh")
+	return blockUnderHeading(t, "idempotency/cron-jobs.md", "Reconcile before a payment runs again", "sh")
 }
 
 // startRentBank serves the lookup of ask-bank.sh, and returns the variable BANK.
@@ -178,7 +178,7 @@ func TestSlowCronJobDoesNotOverlap(t *testing.T) {
 	testcluster.Need(t, "timeout")
 	t.Parallel()
 	const ttl = 30 * time.Second
-	tick := blockUnderHeading(t, "tasks/once.md", "Keep a slow cron job from overlapping its next tick", "sh")
+	tick := blockUnderHeading(t, "idempotency/cron-jobs.md", "Keep a slow cron job from overlapping its next tick", "sh")
 	tn := newTenant(t)
 	d := newScriptDir(t, tn)
 	// The first run lasts until its standard input ends. The other ticks have an empty one.

@@ -64,7 +64,7 @@ func TestOpenTelemetryRecipe(t *testing.T) {
 	if got := fmt.Sprint(counts); got != "map[ran:2 replayed:1]" {
 		t.Errorf("the counter is %s, want 2 runs and 1 replay", got)
 	}
-	wantPageToShow(t, "tasks/observe.md", "pages/telemetry/opentelemetry.go")
+	wantPageToShow(t, "idempotency/tracing-and-metrics.md", "pages/telemetry/opentelemetry.go")
 }
 
 // wantPageToShow checks that a page of the manual has the code of a Go file, from the end of its imports on.

@@ -13,7 +13,7 @@ const (
 	briefLag   = 5 * time.Second
 )
 
-// lookupCases are further stories for the recipe of docs/tasks/reconcile.md.
+// lookupCases are further stories for the recipe of docs/idempotency/reconcile.md.
 var lookupCases = []paymentCase{
 	// One click waits for 30 s, so these two stories fail with the default lease.
 	{"a charge that is visible right after a 504", onlyLookup, func(c *customer) {

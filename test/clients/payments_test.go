@@ -14,7 +14,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// The examples of docs/PAYMENTS.md and docs/tasks/reconcile.md that a payer runs.
+// The examples of docs/idempotency/payments.md and docs/idempotency/reconcile.md that a payer runs.
 const (
 	oneSession = "session"
 	oneIntent  = "intent"
@@ -244,8 +244,8 @@ func runPaymentCases(t *testing.T, cases []paymentCase) {
 // TestPaymentsPageShowsTestedGo compares the pages with the packages that the payer in Go runs. The other payers read the pages.
 func TestPaymentsPageShowsTestedGo(t *testing.T) {
 	t.Parallel()
-	wantPageToShow(t, "PAYMENTS.md", "pages/intents/fulfill.go")
-	wantPageToShow(t, "tasks/reconcile.md", "pages/lookup/pay.go")
+	wantPageToShow(t, "idempotency/payments.md", "pages/intents/fulfill.go")
+	wantPageToShow(t, "idempotency/reconcile.md", "pages/lookup/pay.go")
 }
 
 // TestPaymentRecipeOf090IsUnchanged compares our copies of the recipe for Stripe with the page of that release.

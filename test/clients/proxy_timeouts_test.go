@@ -12,10 +12,10 @@ import (
 	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
-// TestProxyBeforeATimeout puts the first example of PROXY.md before services whose timeout responds while the handler charges.
+// TestProxyBeforeATimeout puts the first example of idempotency/proxy.md before services whose timeout responds while the handler charges.
 func TestProxyBeforeATimeout(t *testing.T) {
 	t.Parallel()
-	example := mdtest.Read(t, "docs/PROXY.md").Line("syllecta proxy ")
+	example := mdtest.Read(t, "docs/idempotency/proxy.md").Line("syllecta proxy ")
 	flags := regexp.MustCompile(`--release-statuses\S*`).FindAllString(example, -1)
 	for framework, timeoutStatus := range map[string]int{"go": 503, "express": 503, "fastify": 503, "nestjs": 408} {
 		if framework != "go" && !typeScript.installed() {

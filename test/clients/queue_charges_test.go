@@ -23,7 +23,7 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// queueSearchLag is the search lag of the examples in docs/tasks/queue-workers.md.
+// queueSearchLag is the search lag of the examples in docs/idempotency/queue-workers.md.
 const queueSearchLag = 2 * time.Minute
 
 // These are the examples with Reconcile. They call fakeBillings at BILLING_URL instead of a carrier. Their role is followed by
@@ -79,7 +79,7 @@ var survivedCharges = []chargeCase{
 // search lag.
 func TestQueueWorkersChargeOnce(t *testing.T) {
 	testcluster.Nightly(t)
-	wantPageToShow(t, "tasks/queue-workers.md", "pages/charging/asynq.go")
+	wantPageToShow(t, "idempotency/queue-workers.md", "pages/charging/asynq.go")
 	testcluster.Need(t, "redis-server")
 	t.Parallel()
 

@@ -13,7 +13,7 @@ import (
 
 const (
 	installPage    = "docs/tasks/install.md"
-	kubernetesPage = "docs/KUBERNETES.md"
+	kubernetesPage = "docs/tasks/kubernetes.md"
 )
 
 var (

@@ -12,7 +12,7 @@ import (
 func TestScrapeConfig(t *testing.T) {
 	t.Parallel()
 	testcluster.Need(t, "promtool")
-	config := mdtest.Read(t, "docs/KUBERNETES.md").Section("Prometheus").Code("yaml")
+	config := mdtest.Read(t, "docs/tasks/kubernetes.md").Section("Prometheus").Code("yaml")
 	file := t.TempDir() + "/prometheus.yml"
 	assert.Must(t, os.WriteFile(file, []byte(config), 0o600))
 	run(t, "promtool", "check", "config", "--syntax-only", file)

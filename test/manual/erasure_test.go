@@ -21,7 +21,7 @@ func TestErasureOfASavedResult(t *testing.T) {
 	testcluster.Long(t)
 	testcluster.Need(t, "bash", "jq")
 	t.Parallel()
-	blocks := blocksOf(mdtest.Read(t, "docs/ERASURE.md").Section("Personal data in a saved result"))
+	blocks := blocksOf(mdtest.Read(t, "docs/tasks/erasure.md").Section("Personal data in a saved result"))
 	if len(blocks) != 3 {
 		t.Fatalf("the recipe has %d blocks, want 3", len(blocks))
 	}

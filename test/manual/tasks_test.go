@@ -106,7 +106,7 @@ func TestTasksOfOneNode(t *testing.T) {
 	replaceIn(p, "shop", "mall")                    // the site has the tenant shop already
 	p.run()
 	s.sh("node1", "syllecta plan set gold --max-events 500000 --max-event-bytes 4GiB")
-	openTask(s, "once.md").run()
+	s.open("idempotency/cron-jobs.md", varyingInTasks...).run()
 	openTask(s, "backoffice.md").run()
 	settleRecords(s)
 	receiveWebhooks(s)
@@ -145,7 +145,7 @@ func settleRecords(s *site) {
 
 func receiveWebhooks(s *site) {
 	s.t.Helper()
-	p := openTask(s, "webhooks.md")
+	p := s.open("webhooks/sources.md", varyingInTasks...)
 	replaceIn(p, "http://10.1.0.7:8000", s.serve(func(http.ResponseWriter, *http.Request) {}))
 	p.runUntil("Rotate the provider's secret")
 	replaceIn(p, "OLD_SECRET_ID", firstOf(s, `sec_\w+`, s.sh("node1", "syllecta source show generic --tenant shop --json")))

@@ -28,7 +28,7 @@ func TestTutorial(t *testing.T) {
 		t.Errorf("the README's command printed %q, want the same line first and last", printed)
 	}
 	sendWebhookOfREADME(t, l, readme)
-	l.follow(mdtest.Read(t, "docs/TUTORIAL.md"))
+	l.follow(mdtest.Read(t, "docs/idempotency/tutorial.md"))
 
 	b := l.signIn("Duplicates stopped")
 	b.click("Records", "Completed")
@@ -54,7 +54,7 @@ func sendWebhookOfREADME(t *testing.T, l *lesson, readme mdtest.Page) {
 func TestTutorialShowsTheCodeThatRuns(t *testing.T) {
 	t.Parallel()
 	shop := string(harness.ReadFile(t, "../../docs/examples/tutorial/shop.go"))
-	for _, block := range mdtest.Read(t, "docs/TUTORIAL.md").Blocks("go") {
+	for _, block := range mdtest.Read(t, "docs/idempotency/tutorial.md").Blocks("go") {
 		if !strings.Contains(shop, block.Code) {
 			t.Errorf("shop.go lacks this code of the tutorial:\n%s", block.Code)
 		}

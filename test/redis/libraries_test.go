@@ -101,7 +101,7 @@ func (l library) testRefused(t *testing.T, c *cluster) {
 			t.Errorf("with Redis, got %q, want the lock acquired and released", got)
 		}
 	}
-	if got := use(c.newTenant(t)[1]); !strings.Contains(got, "this server serves locks") || !strings.Contains(got, "docs/REDIS-LOCKS.md") {
+	if got := use(c.newTenant(t)[1]); !strings.Contains(got, "this server serves locks") || !strings.Contains(got, "docs/idempotency/redis-locks.md") {
 		t.Errorf("got %q, want the sentence that names the page", got)
 	}
 }

@@ -83,7 +83,7 @@ func sendAsStripe(c *harness.Cluster, source, id, version string) {
 	})
 }
 
-// TestChangeOfTheAPIVersion follows the steps in PROVIDERS.md. Events arrive between all steps, and the leader dies.
+// TestChangeOfTheAPIVersion follows the steps in webhooks/providers.md. Events arrive between all steps, and the leader dies.
 func TestChangeOfTheAPIVersion(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()

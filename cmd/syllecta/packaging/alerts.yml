@@ -150,7 +150,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "The Redis-compatible endpoint of {{ $labels.node }} ({{ $labels.instance }}) cannot serve some commands."
-          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/REDIS-LOCKS.md#monitor-and-troubleshoot-the-endpoint
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/idempotency/redis-locks.md#monitor-and-troubleshoot-the-endpoint
 
       # The alert stays for an hour, because a blocked caller may not try again soon.
       - alert: SyllectaKeysBlocked
@@ -318,7 +318,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.node }} ({{ $labels.instance }}) still has erased data in its files, long after their scrub was due. Check its log."
-          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/ERASURE.md#when-deleted-data-leaves-the-disk
+          runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/erasure.md#when-deleted-data-leaves-the-disk
 
       - alert: SyllectaKekMissing
         expr: max without (code, severity) (syllecta_warnings{code="kek_missing"}) > 0

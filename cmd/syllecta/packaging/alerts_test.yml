@@ -92,7 +92,7 @@ tests:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
               summary: The Redis-compatible endpoint of node1 (host1) cannot serve some commands.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/REDIS-LOCKS.md#monitor-and-troubleshoot-the-endpoint
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/idempotency/redis-locks.md#monitor-and-troubleshoot-the-endpoint
 
   - name: KeysBlocked
     interval: 1m
@@ -389,7 +389,7 @@ tests:
           - exp_labels: {severity: ticket, job: bad, instance: host1, node: node1}
             exp_annotations:
               summary: node1 (host1) still has erased data in its files, long after their scrub was due. Check its log.
-              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/ERASURE.md#when-deleted-data-leaves-the-disk
+              runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/tasks/erasure.md#when-deleted-data-leaves-the-disk
 
   - name: KekMissing
     interval: 1m

@@ -1,5 +1,5 @@
 # A pod with the volume of POD_NAME and no server, in which to run `syllecta recover`. Stop all nodes first:
-# https://github.com/syllecta/syllecta/blob/main/docs/KUBERNETES.md#majority-lost
+# https://github.com/syllecta/syllecta/blob/main/docs/tasks/kubernetes.md#majority-lost
 apiVersion: v1
 kind: Pod
 metadata:

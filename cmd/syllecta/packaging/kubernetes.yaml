@@ -13,7 +13,7 @@
 #   syllecta tls init --kubernetes syllecta-{0,1,2}=syllecta-api,syllecta-api.NAMESPACE.svc
 #
 # Keep your changes in kustomization.yaml, because each upgrade writes this file again.
-# To update, scale, replace a lost volume or recover: https://github.com/syllecta/syllecta/blob/main/docs/KUBERNETES.md
+# To update, scale, replace a lost volume or recover: https://github.com/syllecta/syllecta/blob/main/docs/tasks/kubernetes.md
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,4 +1,4 @@
-// Command tutorial runs the mock bank or the shop of docs/TUTORIAL.md. The environment variables BANK and SHOP hold the
+// Command tutorial runs the mock bank or the shop of docs/idempotency/tutorial.md. The environment variables BANK and SHOP hold the
 // addresses of these two services.
 package main
 

@@ -19,11 +19,11 @@ cpSync(`${client}/recipes`, "copied", { recursive: true })
 const provided = [...readFileSync("shop.ts", "utf8").matchAll(/^export (const|type) (\w+)/gm)]
 const pages = {
   readme: `${client}/README.md`,
-  payments: "../../../docs/PAYMENTS.md",
-  reconcile: "../../../docs/tasks/reconcile.md",
+  payments: "../../../docs/idempotency/payments.md",
+  reconcile: "../../../docs/idempotency/reconcile.md",
   released: "../testdata/payments_4d10f16.md",
-  queue: "../../../docs/tasks/queue-workers.md",
-  observe: "../../../docs/tasks/observe.md",
+  queue: "../../../docs/idempotency/queue-workers.md",
+  observe: "../../../docs/idempotency/tracing-and-metrics.md",
 }
 for (const [page, path] of Object.entries(pages)) {
   for (const section of readFileSync(path, "utf8").split(/^#+ /m)) {

@@ -1,4 +1,4 @@
-// Runs the BullMQ example with reconcile of docs/tasks/queue-workers.md, as ../queue_charges_test.go describes.
+// Runs the BullMQ example with reconcile of docs/idempotency/queue-workers.md, as ../queue_charges_test.go describes.
 import { setTimeout as sleep } from "node:timers/promises"
 import { charges, startWorker } from "./copied/queue-charge.js"
 import { CardDeclined } from "./shop.js"

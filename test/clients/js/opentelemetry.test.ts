@@ -1,4 +1,4 @@
-// The recipe of docs/tasks/observe.md, under OpenTelemetry's SDK and its instrumentation of fetch and node:http.
+// The recipe of docs/idempotency/tracing-and-metrics.md, under OpenTelemetry's SDK and its instrumentation of fetch and node:http.
 import assert from "node:assert/strict"
 import { createRequire } from "node:module"
 import { test } from "node:test"

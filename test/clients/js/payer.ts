@@ -1,4 +1,4 @@
-// The payer that ../doc.go describes. It runs the recipes of docs/PAYMENTS.md and docs/tasks/reconcile.md,
+// The payer that ../doc.go describes. It runs the recipes of docs/idempotency/payments.md and docs/idempotency/reconcile.md,
 // and the README's example for Workers.
 import assert from "node:assert/strict"
 import { json } from "node:stream/consumers"

@@ -1,4 +1,4 @@
-// Runs the BullMQ example of docs/tasks/queue-workers.md, as ../queues_test.go describes.
+// Runs the BullMQ example of docs/idempotency/queue-workers.md, as ../queues_test.go describes.
 import { setTimeout as sleep } from "node:timers/promises"
 import { Queue } from "bullmq"
 import { carrier } from "./shop.js"

@@ -12,7 +12,7 @@ import (
 
 const bookingInterval = time.Second
 
-// book starts the booking step of docs/tasks/reconcile.md for an order. It does not wait, because the process may be paused.
+// book starts the booking step of docs/idempotency/reconcile.md for an order. It does not wait, because the process may be paused.
 func (p *process) book(o order) {
 	s := p.subject
 	c := &call{order: o, name: fmt.Sprint("c", s.counter.Add(1)), process: p}

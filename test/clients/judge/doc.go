@@ -1,5 +1,5 @@
 // Package judge is the checker of the clients. It drives all clients, their middleware and the proxy through random faults, and
-// checks the rules of docs/CLIENTS.md. It needs the packages that the tests in the parent directory need.
+// checks the rules of docs/idempotency/client-libraries.md. It needs the packages that the tests in the parent directory need.
 //
 //	go -C test/clients test ./judge -v                           # one run with a new seed
 //	go -C test/clients test ./judge -v -seed=7 -subjects=proxy   # the choices of that run, for one subject
@@ -28,7 +28,7 @@
 // A job with the field "withKeys" follows the recipe for Stripe of release 0.9.0. The field "fingerprint" is then the call's
 // own attempt, and the worker appends the attempt that it sends to the bank's URL, as the idempotency key.
 //
-// A job with the field "books" runs the booking step of docs/tasks/reconcile.md instead of `once`. The worker looks the order up
+// A job with the field "books" runs the booking step of docs/idempotency/reconcile.md instead of `once`. The worker looks the order up
 // at the bank, and prints nothing unless it finds a charge.
 //
 // Workers print lines of JSON with the fields "event", "call" and "at". The field "at" is the wall clock in milliseconds. These

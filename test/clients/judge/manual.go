@@ -68,7 +68,7 @@ func (e example) releaseFlags() ([]string, error) {
 func commandOptions() (string, error) {
 	options := map[string][]string{}
 	for name, flag := range map[string]string{"atMostOnce": "--at-most-once", "reconcile": "--reconcile"} {
-		flags, err := example{"docs/tasks/once.md", flag}.releaseFlags()
+		flags, err := example{"docs/idempotency/cron-jobs.md", flag}.releaseFlags()
 		if err != nil {
 			return "", err
 		}

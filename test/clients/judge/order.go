@@ -49,7 +49,7 @@ const (
 	// withKeys is the recipe for Stripe that release 0.9.0 printed. A call finishes the order's open attempt before it opens its
 	// own, which breaks rule 10. Programs have copied the recipe, so all other rules must still hold for it.
 	withKeys recipe = "keys"
-	// asking is the recipe of docs/tasks/reconcile.md. It has no fingerprint, and the lookup lags by searchLag.
+	// asking is the recipe of docs/idempotency/reconcile.md. It has no fingerprint, and the lookup lags by searchLag.
 	asking recipe = "asking"
 	// timed is that recipe with a charge that takes longer than the lease. An empty lookup counts only when timedLag has passed
 	// since the cluster's time of the earlier attempt.

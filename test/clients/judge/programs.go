@@ -78,7 +78,7 @@ func (b build) programs() ([]program, error) {
 		}
 		all = append(all, program{m.name, b.worker(m.language, "serve", m.name), true, options, m.failuresOnly})
 	}
-	proxyFlags, err := example{"docs/PROXY.md", "syllecta proxy"}.releaseFlags()
+	proxyFlags, err := example{"docs/idempotency/proxy.md", "syllecta proxy"}.releaseFlags()
 	if err != nil {
 		return nil, err
 	}

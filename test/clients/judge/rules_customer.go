@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// makesProgress checks both parts of rule 9 of docs/CLIENTS.md.
+// makesProgress checks both parts of rule 9 of docs/idempotency/client-libraries.md.
 func makesProgress(h history, s story) string {
 	if what := getsPaid(h, s); what != "" {
 		return what

@@ -1,4 +1,4 @@
-"""Runs the Celery example with reconcile of docs/tasks/queue-workers.md, as ../queue_charges_test.go describes."""
+"""Runs the Celery example with reconcile of docs/idempotency/queue-workers.md, as ../queue_charges_test.go describes."""
 
 import json
 import os
@@ -35,7 +35,7 @@ billing: Any = SimpleNamespace(
 )
 sys.modules["billing"] = billing
 
-section = Path("../../docs/tasks/queue-workers.md").read_text().split("### Charge a card in Celery\n")[1]
+section = Path("../../docs/idempotency/queue-workers.md").read_text().split("### Charge a card in Celery\n")[1]
 example: dict[str, Any] = {"__name__": "shop"}
 exec(re.findall(r"```python\n(.*?)```", section, re.DOTALL)[0], example)
 app = example["app"]

@@ -1,4 +1,4 @@
-"""The payer of ../doc.go. It runs the recipes of docs/PAYMENTS.md and docs/tasks/reconcile.md."""
+"""The payer of ../doc.go. It runs the recipes of docs/idempotency/payments.md and docs/idempotency/reconcile.md."""
 
 import contextlib
 import json
@@ -86,7 +86,7 @@ def new_provider(search_lag_ms: str) -> SimpleNamespace:
     return provider
 
 
-def recipe(marker: str, page: str = "../../docs/PAYMENTS.md") -> SimpleNamespace:
+def recipe(marker: str, page: str = "../../docs/idempotency/payments.md") -> SimpleNamespace:
     blocks = re.findall(r"```python\n(.*?)```", Path(page).read_text(), re.S)
     module = {"__name__": __name__}  # dataclass looks the module up
     exec(next(block for block in blocks if marker in block), module)
@@ -118,7 +118,7 @@ sys.modules["shipping"] = SimpleNamespace(
 sessions = SimpleNamespace(**runpy.run_path("pages/intents/session.py"))
 intents = SimpleNamespace(**runpy.run_path("pages/intents/pay.py"))
 fulfillment = recipe("def fulfill")
-lookup = recipe("reconcile=", "../../docs/tasks/reconcile.md")
+lookup = recipe("reconcile=", "../../docs/idempotency/reconcile.md")
 with_keys = recipe("import stripe", "testdata/payments_4d10f16.md")
 
 

@@ -1,4 +1,4 @@
-"""Runs the Celery example of docs/tasks/queue-workers.md, as ../queues_test.go describes."""
+"""Runs the Celery example of docs/idempotency/queue-workers.md, as ../queues_test.go describes."""
 
 import os
 import re
@@ -16,7 +16,7 @@ def book(_order_id: str) -> str:
 
 
 carrier.book = book
-page = Path("../../docs/tasks/queue-workers.md").read_text()
+page = Path("../../docs/idempotency/queue-workers.md").read_text()
 example: dict[str, Any] = {"__name__": "shop"}
 exec(re.findall(r"```python\n(.*?)```", page, re.DOTALL)[0], example)
 app = example["app"]

@@ -106,7 +106,7 @@ class Observed(ClusterTest):
 class OpenTelemetry(ClusterTest):
     def test_the_recipe(self):
         recipe = {}
-        page = (Path(__file__).parent / "../../../docs/tasks/observe.md").read_text()
+        page = (Path(__file__).parent / "../../../docs/idempotency/tracing-and-metrics.md").read_text()
         exec(re.search(r"```python\n(.*?)```", page, re.S)[1], recipe)
         spans = InMemorySpanExporter()
         provider = TracerProvider()

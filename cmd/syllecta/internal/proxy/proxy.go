@@ -1,5 +1,5 @@
 // Package proxy adds support for the header Idempotency-Key to an HTTP service, without a change to that service. It runs
-// httputil.ReverseProxy inside the middleware of package idempotency. docs/PROXY.md has the rules.
+// httputil.ReverseProxy inside the middleware of package idempotency. docs/idempotency/proxy.md has the rules.
 package proxy
 
 import (

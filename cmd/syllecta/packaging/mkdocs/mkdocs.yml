@@ -45,9 +45,8 @@ extra:
     ARCHITECTURE.md: 0.2
     BENCHMARKS.md: 0.2
     CONTRIBUTING.md: 0.2
-    TESTING.md: 0.2
     internals/*: 0.2
-    UPGRADING-OLDER.md: 0.15
+    tasks/upgrade-older.md: 0.15
     UPGRADING.md: 0.6
     API.md: 0.7
     reference/commands.md: 0.6
@@ -58,30 +57,29 @@ nav:
   - Getting started:
       - Introduction: README.md
       - Concepts: CONCEPTS.md
-      - Idempotency tutorial: TUTORIAL.md
+      - Idempotency tutorial: idempotency/tutorial.md
       - Webhook tutorial: webhooks/tutorial.md
   - Idempotency:
-      - Client libraries: CLIENTS.md
+      - Client libraries: idempotency/client-libraries.md
       - Using once: idempotency/using-once.md
       - Errors and retries: idempotency/errors-and-retries.md
       - Middleware: idempotency/middleware.md
-      - Proxy: PROXY.md
-      - Payments: PAYMENTS.md
-      - Reconcile a payment: tasks/reconcile.md
-      - Queue workers: tasks/queue-workers.md
-      - Cron jobs and commands: tasks/once.md
+      - Proxy: idempotency/proxy.md
+      - Payments: idempotency/payments.md
+      - Reconcile a payment: idempotency/reconcile.md
+      - Queue workers: idempotency/queue-workers.md
+      - Cron jobs and commands: idempotency/cron-jobs.md
       - Overload and large imports: idempotency/overload.md
       - Distributed locks: idempotency/locks.md
-      - Redis locks: REDIS-LOCKS.md
-      - Tracing and metrics: tasks/observe.md
-      - Find and resolve records: tasks/records.md
+      - Redis locks: idempotency/redis-locks.md
+      - Tracing and metrics: idempotency/tracing-and-metrics.md
       - Use the HTTP API from any language: idempotency/http-api.md
       - Go client: CLIENT-GO.md
       - TypeScript client: CLIENT-TYPESCRIPT.md
       - Python client: CLIENT-PYTHON.md
   - Webhooks:
-      - Overview: WEBHOOKS.md
-      - Set up a source: tasks/webhooks.md
+      - Overview: webhooks/overview.md
+      - Set up a source: webhooks/sources.md
       - Connect another sender: webhooks/other-senders.md
       - Receiving webhooks: webhooks/receiving.md
       - Local development: webhooks/local-development.md
@@ -90,7 +88,7 @@ nav:
       - Duplicates and replay: webhooks/duplicates-and-replay.md
       - Retention: webhooks/retention.md
       - Security: webhooks/security.md
-      - Providers: PROVIDERS.md
+      - Providers: webhooks/providers.md
   - Examples:
       - All examples: examples/README.md
       - Checkout: examples/checkout.md
@@ -105,21 +103,23 @@ nav:
       - Start a cluster by hand: tasks/three-nodes.md
       - Install without a Debian package: tasks/install-without-package.md
       - Install with Ansible or other tools: tasks/install-with-bundles.md
-      - Deploy on Kubernetes: KUBERNETES.md
+      - Deploy on Kubernetes: tasks/kubernetes.md
       - Set up a load balancer: tasks/load-balancer.md
       - Configure a cluster: tasks/configure.md
       - Tenants, API keys and plans: tasks/tenants.md
-      - Tenants and sources as code: SETUP.md
+      - Tenants and sources as code: tasks/tenants-as-code.md
   - Operations:
       - Monitor a cluster: tasks/monitor.md
       - Use the Backoffice: tasks/backoffice.md
+      - Find and resolve records: tasks/records.md
       - Back up a cluster: tasks/backup.md
       - Restore a backup: tasks/restore.md
       - Restart and upgrade: tasks/upgrade.md
+      - Upgrade from older releases: tasks/upgrade-older.md
       - Add and remove nodes: tasks/nodes.md
       - Manage nodes with bundles: tasks/nodes-with-bundles.md
       - Rotate keys and certificates: tasks/keys.md
-      - Erase personal data: ERASURE.md
+      - Erase personal data: tasks/erasure.md
   - Troubleshooting:
       - Find the right runbook: emergencies/README.md
       - Requests fail: emergencies/requests-failing.md
@@ -155,11 +155,10 @@ nav:
       - Idempotency edge cases: reference/idempotency.md
       - Operating details: reference/operating-details.md
       - Exit codes: reference/exit-codes.md
-      - Performance: PERFORMANCE.md
+      - Performance: reference/performance.md
   - Releases:
       - Changelog: CHANGELOG.md
       - Upgrading: UPGRADING.md
-      - Upgrade from older releases: UPGRADING-OLDER.md
       - Security policy: SECURITY.md
   - Contributing:
       - How to contribute: CONTRIBUTING.md
@@ -168,6 +167,6 @@ nav:
       - Webhook internals: internals/webhooks.md
       - Deletions, scrubs and backups: internals/storage.md
       - How a node protects itself: internals/failures.md
-      - Testing: TESTING.md
+      - Testing: internals/testing.md
       - Benchmarks: BENCHMARKS.md
   - All pages: CONTENTS.md

@@ -1,4 +1,4 @@
-// Package charging is the Asynq example with Reconcile of docs/tasks/queue-workers.md.
+// Package charging is the Asynq example with Reconcile of docs/idempotency/queue-workers.md.
 package charging
 
 import (

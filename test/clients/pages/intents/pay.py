@@ -1,4 +1,4 @@
-"""One PaymentIntent per order, as docs/PAYMENTS.md describes it."""
+"""One PaymentIntent per order, as docs/idempotency/payments.md describes it."""
 
 import orders  # your own
 import stripe

@@ -1,4 +1,4 @@
-"""One Checkout Session per order, as docs/PAYMENTS.md describes it."""
+"""One Checkout Session per order, as docs/idempotency/payments.md describes it."""
 
 import orders  # your own
 import stripe

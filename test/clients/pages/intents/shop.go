@@ -1,4 +1,4 @@
-// Package intents has the recipes of docs/PAYMENTS.md for Stripe. The page shows fulfill.go. It links to session.go, which keeps one
+// Package intents has the recipes of docs/idempotency/payments.md for Stripe. The page shows fulfill.go. It links to session.go, which keeps one
 // Checkout Session per order, to pay.go, which keeps one PaymentIntent per order, and to the Python versions of those two.
 // This file declares what the reader provides.
 package intents

@@ -1,4 +1,4 @@
-// Package lookup is the recipe of docs/tasks/reconcile.md, for a payment provider with a lookup API. The page shows pay.go,
+// Package lookup is the recipe of docs/idempotency/reconcile.md, for a payment provider with a lookup API. The page shows pay.go,
 // and leaves this file to the reader.
 package lookup
 

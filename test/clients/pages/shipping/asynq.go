@@ -1,4 +1,4 @@
-// Package shipping is the Asynq example of docs/tasks/queue-workers.md.
+// Package shipping is the Asynq example of docs/idempotency/queue-workers.md.
 package shipping
 
 import (

@@ -1,4 +1,4 @@
-// Package telemetry is the recipe of docs/tasks/observe.md for OpenTelemetry.
+// Package telemetry is the recipe of docs/idempotency/tracing-and-metrics.md for OpenTelemetry.
 package telemetry
 
 import (

@@ -258,7 +258,7 @@ func intakeLines(f *cli.TenantFlags, x *types.Source) (lines [][2]string) {
 	if v := in.MixedVersions; len(v) == 2 {
 		lines = append(lines,
 			[2]string{"warning", "a webhook in API version " + v[1] + " was dropped as a duplicate of one in " + v[0]},
-			[2]string{"", "create a separate source for the new version; see: syllecta manual PROVIDERS.md#change-the-api-version"})
+			[2]string{"", "create a separate source for the new version; see: syllecta manual webhooks/providers.md#change-the-api-version"})
 	}
 	if n := in.PayloadMismatches; n > 0 {
 		lines = append(lines,

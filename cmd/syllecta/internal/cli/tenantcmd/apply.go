@@ -34,7 +34,7 @@ func newApply(t *cli.Terminal) *cobra.Command {
   name = "checkout"
   secret = { env = "SHOP_API_KEY" }   # or { file = "shop.key" }; see "syllecta key generate"
 
-The fields are the same as in the API. Run "syllecta manual SETUP.md" for the full list.
+The fields are the same as in the API. Run "syllecta manual tasks/tenants-as-code.md" for the full list.
 
 Applying the same file again makes no changes. The command never deletes or revokes anything. For
 the plans and tenants in the file, it lists whatever exists only on the cluster, such as an API key
