@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/syllecta/syllecta/docs"
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 // balancerPage is the page of the manual that contains HAProxy's configuration.
@@ -58,8 +59,11 @@ func haproxyConfig(address, certificate string, nodes *ourCluster) (string, erro
 	if err != nil {
 		return "", err
 	}
-	_, config, _ := strings.Cut(string(page), "```haproxy\n")
-	config, _, _ = strings.Cut(config, "```")
+	blocks := mdtest.Scan(string(page), "haproxy")
+	if len(blocks) == 0 {
+		return "", fmt.Errorf("%s has no HAProxy configuration", balancerPage)
+	}
+	config := blocks[0].Code
 
 	replacements := map[string]string{
 		"bind :443":                    "bind " + address,
