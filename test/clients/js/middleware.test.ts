@@ -651,6 +651,51 @@ describe("a timeout", { concurrency: true }, () => {
     }
   })
 
+  describe("in Hono, whose response has its own headers", { concurrency: true }, () => {
+    const protect = forHono(syllecta, defaults)
+    const adviseRetry: MiddlewareHandler = async (c, next) => {
+      await next()
+      await sleep(10)
+      if (c.res.status === 504) c.header("Retry-After", "5")
+    }
+    const ownTimeout = (ms: number): MiddlewareHandler => async (c, next) => {
+      await Promise.race([next(), sleep(ms)])
+      if (c.finalized) return
+      c.header("Retry-After", "5")
+      return c.text("too slow", 504)
+    }
+    const authors: Record<string, (ms: number) => MiddlewareHandler[]> = {
+      "earlier middleware": (ms) => [adviseRetry, timeout(ms), protect],
+      "a timeout before the middleware": (ms) => [ownTimeout(ms), protect],
+      "a timeout after the middleware": (ms) => [protect, ownTimeout(ms)],
+    }
+
+    function serveLate(middleware: MiddlewareHandler[], work: Work) {
+      const app = new Hono().use(...middleware)
+      app.post(async (c) => {
+        await work()
+        await sleep(10)
+        c.header("Location", "/payments/1")
+        return c.text("paid", 201)
+      })
+      return serveFetch(app.fetch)
+    }
+
+    for (const [author, middleware] of Object.entries(authors)) {
+      test(`those from ${author} are not saved`, async () => {
+        const proceed = latch()
+        const key = await overtake((_, work, ms) => serveLate(middleware(ms), work), defaults, () => proceed)
+        proceed.open()
+        const url = await serveLate([protect], mustNotRun)
+
+        const retry = await fetch(url, { method: "POST", headers: { "idempotency-key": key } })
+
+        assert.equal(retry.headers.get("location"), "/payments/1")
+        assert.equal(retry.headers.get("retry-after"), null)
+      })
+    }
+  })
+
   // A timeout's response takes a while to close, especially behind compression. These handlers end during that time.
   describe("whose response is still being sent", { concurrency: true }, () => {
     const options = { ...defaults, waitMs: 0 }

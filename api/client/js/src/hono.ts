@@ -3,6 +3,7 @@ import type { Syllecta } from "./client.js"
 import type { Body } from "./identity.js"
 import { Gate, shareKeys, within, type Entry, type IdempotencyOptions } from "./middleware.js"
 import { mayBeTimeout, timeoutStatuses, type Recorder } from "./recorder.js"
+import { after } from "./time.js"
 import { incomingOf, peek, record, responseOf } from "./web.js"
 
 export type { IdempotencyOptions }
@@ -55,7 +56,7 @@ interface Handlers {
   running: Set<Promise<unknown>>
   /** What the handler has returned after a timeout had responded. Hono drops it. */
   late?: Response
-  /** The names of the headers that were set with c.header. */
+  /** The names of the headers that the handler has set with c.header. */
   headerNames: Set<string>
 }
 
@@ -74,18 +75,28 @@ function watchHandlers(c: Context): Handlers | undefined {
   for (const [entry] of matches.slice(c.req.routeIndex + 1) as [[Handler]][]) {
     if (!watched.has(entry[0])) watched.add((entry[0] = new Proxy(entry[0], { apply: callWatched })))
   }
-  const handlers: Handlers = { running: new Set(), headerNames: watchHeaders(c) }
+  const handlers: Handlers = { running: new Set(), headerNames: watchHeaders(c, () => handlers.late !== undefined) }
   watching.set(c, [...(watching.get(c) ?? []), handlers])
   return handlers
 }
 
-/** watchHeaders collects the names that c.header gets. A timeout shares the handler's context, so its response has those headers, too. */
-function watchHeaders(c: Context): Set<string> {
+/**
+ * watchHeaders collects the names that the handler passes to c.header. A timeout and other middleware share the context, so only the
+ * moment shows the author: once a response exists, a name counts only if the handler returns right away.
+ */
+function watchHeaders(c: Context, hasReturned: () => boolean): Set<string> {
   const names = new Set<string>()
+  function note(name: string) {
+    if (names.has(name)) return
+    names.add(name)
+    after(0, () => {
+      if (c.finalized && !hasReturned()) names.delete(name)
+    })
+  }
   const { header } = c
   c.header = (name: string, ...rest: unknown[]) => {
     const isErrorHandlers = c.error !== undefined && !c.finalized
-    if (!isErrorHandlers) names.add(name.toLowerCase())
+    if (!isErrorHandlers) note(name.toLowerCase())
     Reflect.apply(header, c, [name, ...rest])
   }
   return names
