@@ -24,7 +24,8 @@ var adviceByCode = map[string]string{
 	"in_progress":        "Claim again after `retryAfterMs`, or set `waitMs` to wait for the holder's result.",
 	"conflict": "Check the object's current state. `detail` describes the conflict, such as a name that is taken, " +
 		"or a record that does not match `ifState`.",
-	"limit_reached":   "Delete objects that you no longer need. If the limit is on sign-in links, sign in with an API key.",
+	"limit_reached": "Delete objects that you no longer need. If the limit is on sign-in links, concurrent deletions " +
+		"or secret rotations, follow the advice in `detail` instead.",
 	"upgrade_pending": "Retry after all nodes are upgraded.",
 	"body_too_large": "Send less data. For example, split a batch, or save a reference to a large result. If a batch's " +
 		"results are too large together, request this record separately.",
