@@ -26,7 +26,9 @@ const pages = {
   observe: "../../../docs/idempotency/tracing-and-metrics.md",
 }
 for (const [page, path] of Object.entries(pages)) {
-  for (const section of readFileSync(path, "utf8").split(/^#+ /m)) {
+  const text = readFileSync(path, "utf8")
+  if (!text.includes("\n```ts\n")) throw new Error(`${path} has no TypeScript example`)
+  for (const section of text.split(/^#+ /m)) {
     for (const [, code] of section.matchAll(/^```ts\n(.*?)^```/gms)) {
       const missing = provided.filter(([, , name]) => !new RegExp(`(const|type|function) ${name}\\b`).test(code))
       const names = missing.map(([, kind, name]) => (kind === "type" ? `type ${name}` : name))
