@@ -229,7 +229,7 @@ func TestExhaustedDisk(t *testing.T) {
 	for _, n := range c.Nodes {
 		emptyDisk(n)
 	}
-	c.RestartAll()
+	restartAfterFullDisk(c)
 	f.awaitClaims("claims are granted again", func(a harness.Answer) bool { return a.Outcome == harness.OK })
 	stop()
 	f.verifyHeld(held)
@@ -238,6 +238,26 @@ func TestExhaustedDisk(t *testing.T) {
 		t.Error(err)
 	}
 	c.WaitConverged()
+}
+
+// restartAfterFullDisk waits until all nodes are ready, and starts each of them at most once. Unlike RestartAll, it also starts a
+// node whose write failed just before the space came back, and which has not exited yet.
+func restartAfterFullDisk(c *harness.Cluster) {
+	c.T.Helper()
+	restarted := map[string]bool{}
+	testcluster.Eventually(c.T, "all nodes are ready after one restart at most", func() bool {
+		ready := 0
+		for _, n := range c.Nodes {
+			if !n.Running() && !restarted[n.Name] {
+				restarted[n.Name] = true
+				n.Start()
+			}
+			if status, _, err := n.Readyz(); err == nil && status == http.StatusOK {
+				ready++
+			}
+		}
+		return ready == len(c.Nodes)
+	}, c.LogTails)
 }
 
 // logFiller is a body so large that a log which has space in reserve is soon full.
