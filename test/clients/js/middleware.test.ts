@@ -649,6 +649,22 @@ describe("a timeout", { concurrency: true }, () => {
         })
       }
     }
+
+    test("a handler that begins after the timeout keeps its headers", async () => {
+      const timedOut = latch()
+      const slowProtect = forHono(syllecta, { ...defaults, principal: () => timedOut.then(() => "alice") })
+      const key = newKey()
+      const first = await send(await serveLate([compress(), timeout(1), slowProtect], () => sleep(10), bodies.plain), key)
+      assert.equal(first.status, 504)
+      timedOut.open()
+      await untilKey(key, "completed")
+
+      const retry = await send(await serveLate([protect], mustNotRun, bodies.plain), key)
+
+      assert.equal(retry.headers.get("x-early"), "1")
+      assert.equal(retry.headers.get("x-late"), "2")
+      assert.equal(retry.headers.get("retry-after"), null)
+    })
   })
 
   describe("in Hono, whose response has its own headers", { concurrency: true }, () => {

@@ -1,7 +1,7 @@
 import type { Context, Env, MiddlewareHandler, Next } from "hono"
 import type { Syllecta } from "./client.js"
 import type { Body } from "./identity.js"
-import { Gate, shareKeys, within, type Entry, type IdempotencyOptions } from "./middleware.js"
+import { Gate, isWithin, shareKeys, within, type Entry, type IdempotencyOptions } from "./middleware.js"
 import { mayBeTimeout, timeoutStatuses, type Recorder } from "./recorder.js"
 import { after } from "./time.js"
 import { incomingOf, peek, record, responseOf } from "./web.js"
@@ -82,13 +82,14 @@ function watchHandlers(c: Context): Handlers | undefined {
 
 /**
  * watchHeaders collects the names that the handler passes to c.header. A timeout and other middleware share the context, so only the
- * moment shows the author: once a response exists, a name counts only if the handler returns right away.
+ * moment shows the author: once a response exists, a name counts only if the handler has just begun, or returns right away.
  */
 function watchHeaders(c: Context, hasReturned: () => boolean): Set<string> {
   const names = new Set<string>()
   function note(name: string) {
     if (names.has(name)) return
     names.add(name)
+    if (isWithin(c)) return
     after(0, () => {
       if (c.finalized && !hasReturned()) names.delete(name)
     })

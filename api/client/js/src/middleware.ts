@@ -41,6 +41,9 @@ export function within<T>(request: object, handler: () => T): T {
   }
 }
 
+/** isWithin reports whether the calling code is a handler of the request that has not reached its first await. */
+export const isWithin = (request: object): boolean => enclosing === request
+
 export interface IdempotencyOptions<Req> extends Pick<ClaimOptions, "leaseMs" | "ttlSeconds" | "atMostOnce"> {
   /** Groups the keys. Keep it when you rename the route. */
   scope: string
