@@ -183,7 +183,7 @@ test("a burst of nested calls completes", async (t) => {
   await jobs.wantAllDone()
 })
 
-for (const batching of [true, false]) {
+for (const batching of [true, false, undefined]) {
   test(`claims that wait for a holder leave slots for others, with batching: ${batching}`, async (t) => {
     const jobs = new Import(t, { batching })
     jobs.script = (_, { scope, waitMs = 0 }) => (scope === "import" ? sleep(waitMs).then(() => inProgress) : granted)

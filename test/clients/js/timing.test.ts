@@ -2,7 +2,7 @@
 import assert from "node:assert/strict"
 import { hostname } from "node:os"
 import { test, type TestContext } from "node:test"
-import { Syllecta } from "syllecta"
+import { Syllecta, type ClientOptions } from "syllecta"
 import { idempotency } from "syllecta/fetch"
 
 const grant = (fields: object) => Response.json({ cached: false, locked: true, token: "t", fence: 1, leaseMs: 3000, ...fields })
@@ -18,7 +18,7 @@ const realNow = performance.now
 
 type Sent = { at: number; host: string; route: string; withKey: boolean; lockMs?: number; waitMs?: number; body?: string; signal: AbortSignal }
 
-function scripted(t: TestContext, respond: (request: Sent) => Response | Promise<Response>) {
+function scripted(t: TestContext, respond: (request: Sent) => Response | Promise<Response>, options: ClientOptions = { batching: true }) {
   t.mock.timers.enable({ apis: ["setTimeout", "Date"] })
   // t.mock.method would record a stack trace for each call, which takes so long that quick jobs count as blocking.
   performance.now = () => Date.now()
@@ -26,7 +26,7 @@ function scripted(t: TestContext, respond: (request: Sent) => Response | Promise
   const sent: Sent[] = []
   const client = new Syllecta({
     servers: "https://a, https://b/",
-    batching: true,
+    ...options,
     fetch: (url, { method, headers, body, signal }) =>
       new Promise((resolve, reject) => {
         const { host, pathname } = new URL(url)
@@ -178,6 +178,50 @@ test("waiters share a probe, keep their place, and leave a frozen leader within 
   const early = sent.filter(({ at, route }) => at < 20_000 && route !== batch)
   assert.deepEqual([early.filter(({ withKey }) => withKey).length, early.filter(({ withKey }) => !withKey).length], [3, 20])
   assert.ok(sent.every(({ at, host, signal }) => at < 20_000 || host !== "a" || signal.aborted), "an open request keeps the process from exiting")
+})
+
+const claimsOf = (sent: Sent[]) => sent.filter(({ route }) => route === "POST /v1/record")
+
+test("the first claim through a program's fetch waits at once, until that fetch has a connection that could be dead", async (t) => {
+  const { client, sent, turn } = scripted(t, granted, {})
+
+  await turn(client.claim("s", "1", { waitMs: 30_000 }))
+  await turn(client.claim("s", "2", { waitMs: 30_000 }))
+
+  assert.deepEqual(claimsOf(sent).map(({ waitMs }) => waitMs), [30_000, 0])
+})
+
+for (const responseMs of [6000, 9000]) {
+  test(`without batches, a claim succeeds if each response takes ${responseMs} ms`, async (t) => {
+    const slowGrant = () => late(responseMs).then(() => grant({ leaseMs: 30_000 }))
+    const { client, turn } = scripted(t, slowGrant, { batching: false })
+
+    const { lock } = await turn(client.claim("s", "k", { waitMs: 30_000 }))
+
+    assert.ok(lock)
+    assert.equal(Date.now(), responseMs)
+  })
+}
+
+test("a claim that stays open on a dead connection keeps no retry from the leader for more than 5 s", async (t) => {
+  function respond({ host, at }: Sent) {
+    if (host === "b") return Response.redirect("https://a/v1/record", 307)
+    return at === 0 ? silence : grant({ leaseMs: 30_000 })
+  }
+  const { client, sent, turn } = scripted(t, respond, { batching: false })
+
+  await turn(client.claim("s", "k", { waitMs: 30_000 }))
+
+  assert.ok(Date.now() < 5500, `it took ${Date.now()} ms`)
+  assert.ok(sent[0].signal.aborted, "an open request keeps the process from exiting")
+})
+
+test("without batches, a claim ends at the client's timeout if no server responds", async (t) => {
+  const { client, turn } = scripted(t, () => silence, { batching: false })
+
+  await assert.rejects(turn(client.claim("s", "k", { waitMs: 30_000 })), { code: "unavailable" })
+
+  assert.ok(Date.now() < 15_500, `it took ${Date.now()} ms`)
 })
 
 test("a batch at a frozen leader is given up, and its operations find the next", async (t) => {

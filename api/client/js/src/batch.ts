@@ -160,7 +160,7 @@ function exchangeOf(passengers: Passenger[]): Exchange {
     path: "/v1/batch",
     body: `{"operations":[${passengers.map(({ kind, body }) => `{"${kind}":${body}}`).join(",")}]}`,
     largestPart: Math.max(...passengers.map(({ body }) => body.length)),
-    course: { at: passengers[0]!.attempt.at, waitMs: 0, deadline: Infinity, signal, follows },
+    course: { at: passengers[0]!.attempt.at, waitMs: 0, graceMs: 0, deadline: Infinity, signal, follows },
     attempts: passengers.map(({ attempt }) => attempt),
     succeeded: ({ results }: { results?: unknown }) =>
       Array.isArray(results) && results.length === passengers.length && results.every((result) => result?.code || isSuccess(Object(result))),

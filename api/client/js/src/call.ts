@@ -18,6 +18,8 @@ export interface Call {
   batchFailed?: boolean
   /** How long the server may hold the response back. */
   waitMs?: number
+  /** The wait that a first claim does without. Its caller would accept a response that late. */
+  skippedWaitMs?: number
   /** Lowers the client's timeout. */
   timeoutMs?: number
   /** Asks each server once, without a pause. The caller decides when to try again. */
@@ -38,6 +40,8 @@ export interface Attempt {
   /** The index of the first server. */
   readonly at: number
   readonly waitMs: number
+  /** How much longer than usual it stays open for a response. Other attempts begin meanwhile. */
+  readonly graceMs: number
   readonly deadline: number
   readonly signal: Signal
   /** Decides about a redirect. */
@@ -59,7 +63,7 @@ export interface Exchange extends HTTPRequest {
   path: string
   /** The length of the largest operation. A batch gets no more time than that one, or a frozen leader would cost its locks. */
   largestPart?: number
-  course: Pick<Attempt, "at" | "waitMs" | "deadline" | "signal" | "follows">
+  course: Pick<Attempt, "at" | "waitMs" | "graceMs" | "deadline" | "signal" | "follows">
   /** They are told which node owes the response. */
   attempts: Attempt[]
   succeeded(value: object): boolean

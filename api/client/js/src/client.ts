@@ -278,7 +278,7 @@ export class Syllecta {
     }
 
     let deadline = now() + totalWaitMs
-    const ask = (fingerprint: string | undefined, waitMs: number, needsSlot = false) => {
+    const ask = (fingerprint: string | undefined, waitMs: number, { needsSlot = false, skippedWaitMs = 0 } = {}) => {
       const asked = fingerprint === fields.fingerprint ? fields : { ...fields, fingerprint }
       const origin = { owner: fields.owner, ttlSeconds, programsOwner, failsOpen, withdraw: withdrawUnseen }
       const terms: Terms = {
@@ -286,6 +286,7 @@ export class Syllecta {
         origin,
         waiting: (options as Hidden)[waiter],
         needsSlot,
+        skippedWaitMs,
         onWaited: (ms) => (deadline += ms), // the wait for a holder begins only when the claim is sent
         onDoubt: () => unseen.add(fingerprint),
         hasUnseenClaims: () => unseen.size > 0,
@@ -296,12 +297,15 @@ export class Syllecta {
     const takeOver = reconciles ? (fingerprint?: string) => ask(fingerprint, 0) : undefined
     try {
       for (let round = 0; ; round++) {
-        // A claim that may wait cannot travel in a batch, and hides a dead connection. Most claims find their key free.
-        const hurried = round === 0
-        const waitMs = hurried ? 0 : Math.max(0, Math.min(deadline - now(), maxWaitMs))
-        let mismatch: SyllectaError | undefined
+        // Most claims find their key free, so they lose nothing by asking without a wait first.
+        const hurried = round === 0 && !this.#transport.firstClaimMayWait
+        const allowedWaitMs = Math.max(0, Math.min(deadline - now(), maxWaitMs))
+        const waitMs = hurried ? 0 : allowedWaitMs
+        const skippedWaitMs = allowedWaitMs - waitMs
         // Only the first round needs a slot. A later one may wait for a lock, and would block the holder's nested calls.
-        const claim = await ask(fields.fingerprint, waitMs, round === 0).catch(async (error): Promise<Claim> => {
+        const needsSlot = round === 0
+        let mismatch: SyllectaError | undefined
+        const claim = await ask(fields.fingerprint, waitMs, { needsSlot, skippedWaitMs }).catch(async (error): Promise<Claim> => {
           if (!hasCode(error, "fingerprint_mismatch")) throw error
           Object.defineProperty(error, refused, { value: id, configurable: true })
           if (!atMostOnce && !reconciles) throw error
@@ -332,11 +336,11 @@ export class Syllecta {
 
   async #ask(fields: ClaimFields, waitMs: number, terms: Terms, signal?: Signal, unsentSignal?: Signal): Promise<Claim> {
     type Response = Grant & { cached: boolean; token?: string; retryAfterMs: number; leaseRemainingMs?: number }
-    const { reconciles, origin, waiting, needsSlot, onWaited, onDoubt: noteDoubt, onSettled } = terms
+    const { reconciles, origin, waiting, needsSlot, skippedWaitMs, onWaited, onDoubt: noteDoubt, onSettled } = terms
     const body = (waitMs: number) => `${JSON.stringify(fields).slice(0, -1)},"waitMs":${waitMs}}`
     let askedLeaseMs: number | undefined
     const onDoubt = () => ((askedLeaseMs = fields.lockMs ?? defaultLeaseMs), noteDoubt())
-    const call: Call = { kind: "claim", method: "POST", path: "/v1/record", body, waitMs, signal, unsentSignal, needsSlot, onWaited, onDoubt }
+    const call: Call = { kind: "claim", method: "POST", path: "/v1/record", body, waitMs, skippedWaitMs, signal, unsentSignal, needsSlot, onWaited, onDoubt }
     const reply = await this.#transport.call<Response>(call)
     const { cached, token, takeover, soleOwner, retryAfterMs, leaseRemainingMs } = reply.value
     if (waiting && leaseRemainingMs) {
@@ -512,6 +516,7 @@ interface Terms {
   origin: Omit<Origin, "inDoubt" | "askedLeaseMs">
   waiting?: Waiter
   needsSlot: boolean
+  skippedWaitMs: number
   onWaited(ms: number): void
   onDoubt(): void
   /** Whether a request of this claim, in any round, may have been granted without a response. */

@@ -36,11 +36,16 @@ export interface Sender {
   send: Send
   /** Reports whether code of the program may see the requests, and may read its caller's asynchronous context meanwhile. */
   hooked(): boolean
+  /** Reports whether the requests go through a program's fetch that has never returned a response, and so has no idle connection. */
+  isUnused(): boolean
 }
+
+/** The programs' functions that have returned a response. Clients that share a function share its connections. */
+const usedFetches = new WeakSet<Fetch>()
 
 /** sender chooses for each request, because a program can replace fetch or its dispatcher at any time. */
 export function sender(own: Fetch | undefined, caFile: string | undefined): Sender {
-  if (own) return { send: (url, request, halt, _silentAt, onData) => throughFetch(own, url, request, halt, onData), hooked: () => true }
+  if (own) return programsSender(own)
   const ca = caFile ? readAuthority(caFile) : undefined
   return {
     send(url, request, halt, silentAt, onData) {
@@ -51,6 +56,19 @@ export function sender(own: Fetch | undefined, caFile: string | undefined): Send
       return throughFetch(runtimesFetch, url, request, halt, onData)
     },
     hooked: () => !(fetchIsPlain() ? !hasNodeModules() || requestIsPlain() : fetchIsNative()) || Boolean(ca && programsAgent(ca)),
+    isUnused: () => false,
+  }
+}
+
+function programsSender(own: Fetch): Sender {
+  return {
+    async send(url, request, halt, _silentAt, onData) {
+      const response = await throughFetch(own, url, request, halt, onData)
+      usedFetches.add(own)
+      return response
+    },
+    hooked: () => true,
+    isUnused: () => !usedFetches.has(own),
   }
 }
 

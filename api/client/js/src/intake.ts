@@ -75,6 +75,11 @@ export class Intake {
   /** Lasting overload has been seen since the line of claims was last empty. */
   #shedding = false
 
+  /** While this is true, a new claim must not wait for a holder in its slot. That leaves slots for the holders' nested calls. */
+  get crowded(): boolean {
+    return this.#claims.used >= maxClaimsUnderWay / 2 || this.#saves.first !== undefined
+  }
+
   enterClaim(timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
     if (this.#admitsClaim()) return this.#claims.take(1, 0)
     signal?.throwIfAborted()

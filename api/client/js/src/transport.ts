@@ -100,6 +100,14 @@ export class Transport {
     return { apiKey: this.#apiKey, origins: this.#origins }
   }
 
+  /**
+   * firstClaimMayWait reports whether the first request of a claim may wait for a holder. Usually it may not, because a wait keeps
+   * it out of batches, and hides a dead connection. An unused fetch has neither, and may be a mock that expects a single request.
+   */
+  get firstClaimMayWait(): boolean {
+    return this.#http.isUnused() && this.#batching === undefined && !this.#intake.crowded
+  }
+
   /** pause waits between two claims of a record. It returns how much more of the wait has passed, which only a fake can tell. */
   pause(_id: { scope: string; key: string }, ms: number, _leftMs: number, signal?: AbortSignal): Promise<number> {
     return sleep(ms, signal).then(() => 0)
@@ -172,7 +180,8 @@ export class Transport {
       }
       const first = !open.size && !failures
       const origin = this.#origins[at]!
-      const attempt: Attempt = { first, at, waitMs, deadline: deadline + waitMs, signal: abort, follows, origin, sentAt, dueAt: sentAt + patienceMs }
+      const graceMs = first && !this.#batcher.active ? (call.skippedWaitMs ?? 0) : 0
+      const attempt: Attempt = { first, at, waitMs, graceMs, deadline: deadline + waitMs, signal: abort, follows, origin, sentAt, dueAt: sentAt + patienceMs }
       if (open.size) call.onDoubt?.()
       open.add(attempt)
       next = at + 1
@@ -233,9 +242,11 @@ export class Transport {
 
   /**
    * #mayBeLost reports whether an overdue attempt may have left on a dead connection, so that its node is worth a second one.
-   * The client assumes nothing about the connections of a program's own fetch.
+   * The client assumes nothing about the connections of a program's own fetch, until the usual timeout has passed.
    */
-  #mayBeLost({ first, origin, sentAt }: Attempt): boolean {
+  #mayBeLost({ first, graceMs, origin, sentAt }: Attempt): boolean {
+    const isInGrace = graceMs > 0 && now() >= sentAt + attemptTimeoutMs
+    if (isInGrace) return true
     return first && !this.#hasOwnFetch && this.#silence.suspectsConnection(origin, sentAt)
   }
 
@@ -271,7 +282,7 @@ export class Transport {
 
   /** #request asks one server. It follows redirects itself, because fetch drops the API key when the port changes. */
   async #request({ method, path, body, largestPart = body?.length ?? 0, course, attempts, succeeded }: Exchange) {
-    const { at, waitMs, deadline, signal, follows } = course
+    const { at, waitMs, graceMs, deadline, signal, follows } = course
     let url = new URL(this.#urlOf(at, path))
     for (let redirects = 0; ; redirects++) {
       const { origin } = url
@@ -285,7 +296,7 @@ export class Transport {
       const onProgress = () => {
         for (const attempt of attempts) attempt.dueAt = Math.max(dueAt, now() + patienceMs)
       }
-      const timeoutMs = () => Math.min(waitMs + attemptTimeoutMs, deadline - now())
+      const timeoutMs = () => Math.min(waitMs + graceMs + attemptTimeoutMs, deadline - now())
       const response = await this.#send(url, { method, headers, body }, { dueAt, timeoutMs, onProgress }, signal)
       const { status, location, text } = response
       const value = parseJSON(text)
