@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -57,7 +56,10 @@ func TestExamples(t *testing.T) {
 			t.Parallel()
 			r := &reader{root: root, checkout: t.TempDir(), env: slices.Clone(env)}
 			r.dir = r.copy(t, "docs/examples/"+name)
-			r.page = cmp.Or(checkouts[name], string(orExit(os.ReadFile(r.dir+"/README.md"))))
+			r.page = checkouts[name]
+			if r.page == "" {
+				r.page = string(orExit(os.ReadFile(r.dir + "/README.md")))
+			}
 			prepare(t, r)
 			ports := []string{"127.0.0.1:4000", address}
 			for _, port := range []string{"3000", "8000", "8080"} {
