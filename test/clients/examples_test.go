@@ -27,7 +27,7 @@ import (
 func TestExamples(t *testing.T) {
 	testcluster.Nightly(t)
 	t.Parallel()
-	root := orExit(filepath.Abs("../.."))
+	root := assert.MustGet(filepath.Abs("../.."))
 	examples := map[string]func(*testing.T, *reader){
 		"checkout-go":         prepareGo,
 		"checkout-typescript": prepareTypeScript,
@@ -38,7 +38,7 @@ func TestExamples(t *testing.T) {
 		"java-proxy":          prepareJava,
 		"java-once":           func(t *testing.T, r *reader) { needGson(t); quietJava(r) },
 	}
-	index := string(orExit(os.ReadFile(root + "/docs/examples/README.md")))
+	index := string(assert.MustGet(os.ReadFile(root + "/docs/examples/README.md")))
 	for _, link := range regexp.MustCompile(`\]\(([\w-]+)/README.md\)`).FindAllStringSubmatch(index, -1) {
 		if examples[link[1]] == nil {
 			t.Errorf("no test runs the example %s", link[1])
@@ -58,7 +58,7 @@ func TestExamples(t *testing.T) {
 			r.dir = r.copy(t, "docs/examples/"+name)
 			r.page = checkouts[name]
 			if r.page == "" {
-				r.page = string(orExit(os.ReadFile(r.dir + "/README.md")))
+				r.page = string(assert.MustGet(os.ReadFile(r.dir + "/README.md")))
 			}
 			prepare(t, r)
 			ports := []string{"127.0.0.1:4000", address}
@@ -73,7 +73,7 @@ func TestExamples(t *testing.T) {
 // checkoutSections returns the sections "Run it in …" of checkout.md, by the directory in which their commands run.
 func checkoutSections(t *testing.T, root string) map[string]string {
 	sections := map[string]string{}
-	for section := range strings.SplitSeq(string(orExit(os.ReadFile(root+"/docs/examples/checkout.md"))), "\n## ") {
+	for section := range strings.SplitSeq(string(assert.MustGet(os.ReadFile(root+"/docs/examples/checkout.md"))), "\n## ") {
 		heading, _, _ := strings.Cut(section, "\n")
 		if language, ok := strings.CutPrefix(heading, "Run it in "); ok {
 			sections["checkout-"+strings.ToLower(language)] = section
@@ -120,7 +120,7 @@ func startDev(t *testing.T) (address string, env []string) {
 		"SYLLECTA_SERVER=http://"+address, "SYLLECTA_API_KEY="+ready.APIKey, "SYLLECTA_ADMIN_TOKEN_FILE="+ready.AdminTokenFile)
 }
 
-func printed(log string) string { return string(orExit(os.ReadFile(log))) }
+func printed(log string) string { return string(assert.MustGet(os.ReadFile(log))) }
 
 // reader runs the commands of one README.
 type reader struct {
@@ -145,13 +145,13 @@ func (r *reader) copy(t *testing.T, dir string) string {
 	leftovers := []string{"node_modules", "dist", "package-lock.json", ".venv", "__pycache__", "bank.json", "queue"}
 	to := filepath.Join(r.checkout, dir)
 	assert.Must(t, os.MkdirAll(to, 0o700))
-	for _, entry := range orExit(os.ReadDir(filepath.Join(r.root, dir))) {
+	for _, entry := range assert.MustGet(os.ReadDir(filepath.Join(r.root, dir))) {
 		switch name := filepath.Join(dir, entry.Name()); {
 		case slices.Contains(leftovers, entry.Name()):
 		case entry.IsDir():
 			r.copy(t, name)
 		default:
-			assert.Must(t, os.WriteFile(filepath.Join(r.checkout, name), orExit(os.ReadFile(filepath.Join(r.root, name))), 0o600))
+			assert.Must(t, os.WriteFile(filepath.Join(r.checkout, name), assert.MustGet(os.ReadFile(filepath.Join(r.root, name))), 0o600))
 		}
 	}
 	return to
@@ -165,7 +165,7 @@ func prepareGo(t *testing.T, r *reader) {
 
 // prepareGoModule makes the copy a module of its own, as a user's is. So the example can import nothing internal.
 func prepareGoModule(t *testing.T, r *reader) {
-	version := regexp.MustCompile(`(?m)^go .*\n`).Find(orExit(os.ReadFile(r.root + "/go.mod")))
+	version := regexp.MustCompile(`(?m)^go .*\n`).Find(assert.MustGet(os.ReadFile(r.root + "/go.mod")))
 	assert.Must(t, os.WriteFile(r.dir+"/go.mod", fmt.Appendf(nil, "module example\n%s", version), 0o600))
 	assert.Must(t, os.WriteFile(r.dir+"/go.work", fmt.Appendf(nil, "%suse .\nuse %q\n", version, r.root), 0o600))
 	r.env = append(r.env, "GOWORK="+r.dir+"/go.work")
@@ -194,7 +194,7 @@ func preparePython(t *testing.T, r *reader) {
 	lent := t.TempDir()
 	for _, name := range []string{"pip", "flit_core", "pytest", "_pytest", "py.py", "pluggy", "iniconfig", "packaging", "pygments"} {
 		packages := r.root + "/test/clients/python/.venv/lib/python*/site-packages/"
-		for _, path := range append(orExit(filepath.Glob(packages+name)), orExit(filepath.Glob(packages+name+"-*.dist-info"))...) {
+		for _, path := range append(assert.MustGet(filepath.Glob(packages+name)), assert.MustGet(filepath.Glob(packages+name+"-*.dist-info"))...) {
 			assert.Must(t, os.Symlink(path, filepath.Join(lent, filepath.Base(path))))
 		}
 	}
@@ -269,12 +269,12 @@ func (r *reader) run(t *testing.T, code string) string {
 // serve starts a server, and returns its log once it has printed want. If the README shows no output, it waits for --listen's address.
 func (r *reader) serve(t *testing.T, code, want string) (log string) {
 	t.Helper()
-	file := orExit(os.Create(filepath.Join(t.TempDir(), "log")))
+	file := assert.MustGet(os.Create(filepath.Join(t.TempDir(), "log")))
 	defer file.Close()
 	// The shell kills its process group, with the child of go run, when its input ends. That also happens if this process dies.
 	cmd := r.shell("{ cat; kill -KILL 0; } <&0 &\n" + code)
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = file, file, &syscall.SysProcAttr{Setpgid: true}
-	input := orExit(cmd.StdinPipe())
+	input := assert.MustGet(cmd.StdinPipe())
 	assert.Must(t, cmd.Start())
 	t.Cleanup(func() {
 		input.Close()

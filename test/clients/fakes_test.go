@@ -59,7 +59,7 @@ type fakeResponse struct {
 func TestFakesRespondAsANode(t *testing.T) {
 	t.Parallel()
 	var file struct{ Cases map[string][]fakeStep }
-	assert.Must(t, json.Unmarshal(orExit(os.ReadFile("fakes.json")), &file))
+	assert.Must(t, json.Unmarshal(assert.MustGet(os.ReadFile("fakes.json")), &file))
 	cases := file.Cases
 	for i := range *fakeCases {
 		cases[fmt.Sprintf("random %d of seed %d", i, *fakeSeed)] = randomFakeCase(rand.New(rand.NewPCG(*fakeSeed, uint64(i))))
@@ -182,7 +182,7 @@ func (s fakeStep) request(scope string, tokens []any) (r fakeRequest) {
 	if s.After {
 		r.AdvanceMs = 1050
 	}
-	with := map[string]json.RawMessage{"scope": orExit(json.Marshal(scope)), "key": []byte(`"k"`)}
+	with := map[string]json.RawMessage{"scope": assert.MustGet(json.Marshal(scope)), "key": []byte(`"k"`)}
 	if s.Do == "claim" {
 		with["lockMs"] = []byte("3600000")
 	}
@@ -193,7 +193,7 @@ func (s fakeStep) request(scope string, tokens []any) (r fakeRequest) {
 			n += len(tokens) + 1
 		}
 		if n >= 1 && n <= len(tokens) {
-			with["token"] = orExit(json.Marshal(tokens[n-1]))
+			with["token"] = assert.MustGet(json.Marshal(tokens[n-1]))
 		}
 	}
 	var fields []string // json.Marshal would reformat a result
@@ -201,7 +201,7 @@ func (s fakeStep) request(scope string, tokens []any) (r fakeRequest) {
 	for name, value := range with {
 		text := repetition.ReplaceAllStringFunc(string(value), func(match string) string {
 			parts := repetition.FindStringSubmatch(match)
-			return strings.Repeat(parts[1], orExit(strconv.Atoi(parts[2])))
+			return strings.Repeat(parts[1], assert.MustGet(strconv.Atoi(parts[2])))
 		})
 		fields = append(fields, fmt.Sprintf("%q:%s", name, text))
 		query.Set(name, strings.Trim(text, `"`))

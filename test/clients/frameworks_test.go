@@ -123,7 +123,7 @@ func postTwice(t *testing.T, app http.Handler) (statuses []int) {
 	defer server.Close()
 	key := uuid.NewString()
 	for range 2 {
-		r := orExit(http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL, nil))
+		r := assert.MustGet(http.NewRequestWithContext(t.Context(), http.MethodPost, server.URL, nil))
 		r.Header = http.Header{"Idempotency-Key": {key}, "X-Idempotency-Key": {key}}
 		response, err := server.Client().Do(r)
 		assert.Must(t, err)

@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -28,7 +29,7 @@ func TestGeneratedClients(t *testing.T) {
 	testcluster.Need(t, "bash", "curl", "javac", "mvn")
 	t.Parallel()
 	_, env := startDev(t)
-	r := &reader{dir: t.TempDir(), env: append(env, "PROGRAMS="+orExit(filepath.Abs("testdata/generated")))}
+	r := &reader{dir: t.TempDir(), env: append(env, "PROGRAMS="+assert.MustGet(filepath.Abs("testdata/generated")))}
 	generateClients(t, r)
 
 	for name, commands := range map[string]string{

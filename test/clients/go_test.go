@@ -15,18 +15,12 @@ import (
 
 	syllecta "github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/idempotency"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // goPrograms are the worker, the server and the payer in Go. The test binary becomes one of them if its argument says so.
 var goPrograms = map[string]func(*syllecta.Client){
 	"worker": goWorker, "server": goServer, "payer": goPayer, "asynq": goAsynq, "asynq-charge": goAsynqCharge,
-}
-
-func orExit[T any](value T, err error) T {
-	if err != nil {
-		log.Fatal(err)
-	}
-	return value
 }
 
 func goWorker(c *syllecta.Client) {
@@ -106,7 +100,7 @@ func (call onceCall) reconcile(ctx context.Context, _ *syllecta.Lock) (any, bool
 }
 
 func (call onceCall) askBank(ctx context.Context, method string) (receipt any, status int, err error) {
-	resp, err := http.DefaultClient.Do(orExit(http.NewRequestWithContext(ctx, method, call.Bank+"/charge?key="+url.QueryEscape(call.Key), nil)))
+	resp, err := http.DefaultClient.Do(assert.MustGet(http.NewRequestWithContext(ctx, method, call.Bank+"/charge?key="+url.QueryEscape(call.Key), nil)))
 	if err != nil {
 		return nil, 0, err
 	}
@@ -134,7 +128,7 @@ func goServer(c *syllecta.Client) {
 	} {
 		config.Scope, config.DocsURL = httpScope, docsURL
 		config.Principal = func(r *http.Request) string { return r.Header.Get("X-User") }
-		handler := orExit(idempotency.New(c, config))(http.HandlerFunc(followScript))
+		handler := assert.MustGet(idempotency.New(c, config))(http.HandlerFunc(followScript))
 		mux.Handle(path, handler)
 		mux.Handle(path+"/", handler)
 	}

@@ -105,7 +105,7 @@ func wantSaveStatus(t *testing.T, c *testcluster.Cluster, code, want string) {
 	t.Helper()
 	r := readerAtFollower(t, c)
 	quietJava(r)
-	r.env = append(r.env, "TESTS="+orExit(filepath.Abs(".")), `BODY={"scope":"orders","key":"1","body":"paid"}`)
+	r.env = append(r.env, "TESTS="+assert.MustGet(filepath.Abs(".")), `BODY={"scope":"orders","key":"1","body":"paid"}`)
 	got := r.run(t, `export URL=$SYLLECTA_SERVER/v1/record AUTH="Bearer $SYLLECTA_API_KEY"; `+code)
 	if strings.TrimSpace(got) != want {
 		t.Errorf("%s\nprinted %q, want %s", code, got, want)

@@ -71,7 +71,7 @@ func TestMain(m *testing.M) {
 	flag.Set("test.parallel", "6") // unless the command line says otherwise: the tests mostly wait for leases
 	flag.Parse()
 	if program := goPrograms[flag.Arg(0)]; program != nil {
-		program(orExit(syllecta.New()))
+		program(assert.MustGet(syllecta.New()))
 		return
 	}
 	if err := runTests(m); err != nil {

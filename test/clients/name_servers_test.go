@@ -75,7 +75,7 @@ func TestOneNameServerDown(t *testing.T) {
 func nameTheNodes(t *testing.T) (named []string) {
 	var replacements []string
 	for i, node := range strings.Split(cluster.Servers, ",") {
-		proxy := httputil.NewSingleHostReverseProxy(orExit(url.Parse(node)))
+		proxy := httputil.NewSingleHostReverseProxy(assert.MustGet(url.Parse(node)))
 		proxy.ModifyResponse = func(resp *http.Response) error {
 			if location := resp.Header.Get("Location"); location != "" {
 				resp.Header.Set("Location", strings.NewReplacer(replacements...).Replace(location))

@@ -134,7 +134,7 @@ func TestAskBankScriptReadsTheClockBeforeTheLookup(t *testing.T) {
 	d.addScript(t, "ask-bank.sh", script)
 	// This date reports the time an hour later once the lookup has arrived.
 	d.addScript(t, "date", fmt.Sprintf("#!/bin/sh\n[ -e looked-up ] && [ \"$*\" = +%%s ] && set -- -d '1 hour' +%%s\nexec %q \"$@\"\n",
-		orExit(exec.LookPath("date"))))
+		assert.MustGet(exec.LookPath("date"))))
 	bank := startRentBank(t, func(w http.ResponseWriter, r *http.Request) {
 		if err := os.WriteFile(d.file("looked-up"), nil, 0o600); err != nil {
 			t.Error(err)

@@ -70,7 +70,7 @@ func TestOpenTelemetryRecipe(t *testing.T) {
 // wantPageToShow checks that a page of the manual has the code of a Go file, from the end of its imports on.
 func wantPageToShow(t *testing.T, page, file string) {
 	t.Helper()
-	_, afterImports, _ := strings.Cut(string(orExit(os.ReadFile(file))), "\n)\n\n")
+	_, afterImports, _ := strings.Cut(string(assert.MustGet(os.ReadFile(file))), "\n)\n\n")
 	if !mdtest.Read(t, "docs/"+page).Shows("go", afterImports) {
 		t.Errorf("%s lacks the code of %s", page, file)
 	}

@@ -88,7 +88,7 @@ var browsers = &http.Client{Transport: &http.Transport{DisableKeepAlives: true},
 
 // post returns an error of the connection as the result "no response".
 func (p payer) post(ctx context.Context, c click) (result clickResult) {
-	request := orExit(http.NewRequestWithContext(ctx, http.MethodPost, p.url, bytes.NewReader(orExit(json.Marshal(c)))))
+	request := assert.MustGet(http.NewRequestWithContext(ctx, http.MethodPost, p.url, bytes.NewReader(assert.MustGet(json.Marshal(c)))))
 	response, err := browsers.Do(request)
 	if err == nil {
 		defer response.Body.Close()

@@ -16,6 +16,7 @@ import (
 	"github.com/stripe/stripe-go/v83"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/clients/pages/bankkeys"
 	"github.com/syllecta/syllecta/test/clients/pages/intents"
 	"github.com/syllecta/syllecta/test/clients/pages/lookup"
@@ -124,7 +125,7 @@ func goPayer(c *syllecta.Client) {
 
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var request click
-		if json.Unmarshal(orExit(io.ReadAll(r.Body)), &request) == nil {
+		if json.Unmarshal(assert.MustGet(io.ReadAll(r.Body)), &request) == nil {
 			json.NewEncoder(w).Encode(resultOfClick(runClick(r.Context(), c, request)))
 		}
 	}))

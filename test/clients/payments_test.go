@@ -258,7 +258,7 @@ func TestPaymentRecipeOf090IsUnchanged(t *testing.T) {
 	assert.Must(t, err)
 	page := mdtest.Read(t, release+"/docs/PAYMENTS.md")
 	copies := mdtest.Read(t, "test/clients/testdata/payments_4d10f16.md")
-	_, inGo, _ := strings.Cut(string(orExit(os.ReadFile("pages/bankkeys/pay.go"))), "\n)\n\n")
+	_, inGo, _ := strings.Cut(string(assert.MustGet(os.ReadFile("pages/bankkeys/pay.go"))), "\n)\n\n")
 	for language, code := range map[string]string{"ts": copies.Code("ts"), "python": copies.Code("python"), "go": inGo} {
 		if !page.Shows(language, code) {
 			t.Errorf("the copy in %s differs from the release's page", language)

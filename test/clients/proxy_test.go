@@ -50,7 +50,7 @@ func (tn tenant) startProxy(t *testing.T, service string, flags ...string) (stri
 
 // placeOrder returns the status 0 if the connection fails.
 func placeOrder(via http.RoundTripper, address, name string) (status int, body string) {
-	r := orExit(http.NewRequest("POST", "http://"+address+"/orders", strings.NewReader("order="+name)))
+	r := assert.MustGet(http.NewRequest("POST", "http://"+address+"/orders", strings.NewReader("order="+name)))
 	r.Header = http.Header{"Idempotency-Key": {name}, "X-User": {"ann"}, "Content-Type": {"application/x-www-form-urlencoded"}, "Syllecta_Fence": {"forged"}}
 	res, err := (&http.Client{Transport: via, Timeout: patience}).Do(r)
 	if err != nil {

@@ -40,7 +40,7 @@ func inPython(args ...string) []string {
 
 // pythonSuites returns the modules with tests, for this directory or a copy of it.
 func pythonSuites(dir string) (names []string) {
-	for _, file := range orExit(filepath.Glob(filepath.Join(dir, "python/test_*.py"))) {
+	for _, file := range assert.MustGet(filepath.Glob(filepath.Join(dir, "python/test_*.py"))) {
 		names = append(names, strings.TrimSuffix(filepath.Base(file), ".py"))
 	}
 	return names

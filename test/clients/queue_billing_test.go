@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // firstCharge says how a fakeBilling treats the first charge request. Every later one succeeds.
@@ -69,7 +71,7 @@ func (b *fakeBilling) addRoutes(t *testing.T, mux *http.ServeMux, order string) 
 		case !isFirst:
 			json.NewEncoder(w).Encode(paymentID)
 		case b.first.hangs:
-			b.hangingPID <- orExit(strconv.Atoi(r.FormValue("pid")))
+			b.hangingPID <- assert.MustGet(strconv.Atoi(r.FormValue("pid")))
 			<-t.Context().Done()
 		default:
 			w.WriteHeader(b.first.response)

@@ -217,7 +217,7 @@ func (httpBilling) FindPayments(_ context.Context, orderID string) ([]charging.P
 
 // goAsynqCharge is the program of asynqCharges.
 func goAsynqCharge(c *syllecta.Client) {
-	redis := orExit(asynq.ParseRedisURI(os.Getenv("REDIS_URL")))
+	redis := assert.MustGet(asynq.ParseRedisURI(os.Getenv("REDIS_URL")))
 	orders := flag.Args()[2:]
 	if flag.Arg(1) == "work" {
 		config := asynq.Config{RetryDelayFunc: charging.RetryDelay, Concurrency: len(orders), ShutdownTimeout: time.Second}
@@ -230,13 +230,13 @@ func goAsynqCharge(c *syllecta.Client) {
 	queue := asynq.NewClient(redis)
 	var tasks []*asynq.TaskInfo
 	for _, order := range orders {
-		tasks = append(tasks, orExit(queue.Enqueue(charging.NewChargeTask(order), asynq.Retention(time.Hour))))
+		tasks = append(tasks, assert.MustGet(queue.Enqueue(charging.NewChargeTask(order), asynq.Retention(time.Hour))))
 	}
 	inspector := asynq.NewInspector(redis)
 	for _, task := range tasks {
 		for task.State != asynq.TaskStateCompleted && task.State != asynq.TaskStateArchived {
 			time.Sleep(500 * time.Millisecond)
-			task = orExit(inspector.GetTaskInfo(task.Queue, task.ID))
+			task = assert.MustGet(inspector.GetTaskInfo(task.Queue, task.ID))
 		}
 		if task.State == asynq.TaskStateCompleted {
 			fmt.Println("completed")

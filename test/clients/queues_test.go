@@ -137,7 +137,7 @@ func startStuckCarrier(t *testing.T) *stuckCarrier {
 			fmt.Fprint(w, "2")
 			return
 		}
-		carrier.pids <- orExit(strconv.Atoi(r.FormValue("pid")))
+		carrier.pids <- assert.MustGet(strconv.Atoi(r.FormValue("pid")))
 		<-t.Context().Done()
 	}))
 	t.Cleanup(server.Close)
@@ -195,7 +195,7 @@ func (httpCarrier) Book(context.Context, string) (string, error) {
 
 // goAsynq is the queueExample for Asynq. It reports the first failure of the handler as the outcome, although Asynq would retry.
 func goAsynq(c *syllecta.Client) {
-	redis := orExit(asynq.ParseRedisURI(os.Getenv("REDIS_URL")))
+	redis := assert.MustGet(asynq.ParseRedisURI(os.Getenv("REDIS_URL")))
 	if flag.Arg(1) == "work" {
 		server := asynq.NewServer(redis, asynq.Config{ShutdownTimeout: time.Second})
 		if err := server.Run(shipping.HandleShip(c, httpCarrier{})); err != nil {
@@ -203,7 +203,7 @@ func goAsynq(c *syllecta.Client) {
 		}
 		return
 	}
-	task := orExit(asynq.NewClient(redis).Enqueue(shipping.NewShipTask("order-1"), asynq.Retention(time.Hour)))
+	task := assert.MustGet(asynq.NewClient(redis).Enqueue(shipping.NewShipTask("order-1"), asynq.Retention(time.Hour)))
 	inspector := asynq.NewInspector(redis)
 	for task.State != asynq.TaskStateCompleted {
 		if task.LastErr != "" && task.LastErr != asynq.ErrLeaseExpired.Error() {
@@ -211,7 +211,7 @@ func goAsynq(c *syllecta.Client) {
 			return
 		}
 		time.Sleep(100 * time.Millisecond)
-		task = orExit(inspector.GetTaskInfo(task.Queue, task.ID))
+		task = assert.MustGet(inspector.GetTaskInfo(task.Queue, task.ID))
 	}
 	fmt.Println("completed")
 }

@@ -56,7 +56,7 @@ func runReleasedTests(t *testing.T, r testcluster.Release, list string) {
 	}
 	assert.Must(t, err)
 	var wrong []wrongExpectation
-	d := json.NewDecoder(bytes.NewReader(orExit(os.ReadFile(list))))
+	d := json.NewDecoder(bytes.NewReader(assert.MustGet(os.ReadFile(list))))
 	d.DisallowUnknownFields()
 	assert.Must(t, d.Decode(&wrong))
 	listed, waiting := map[string][]string{}, map[string][]string{}
@@ -126,7 +126,7 @@ func TestJudge(t *testing.T) {
 // releasedGoTests replaces today's test files by an overlay, so that the build cache serves all other packages. Each test gets a
 // process of its own, because one that fails may panic.
 func releasedGoTests(t *testing.T, release string, waiting []string) func() []verdict {
-	root, binaries := orExit(filepath.Abs("../..")), t.TempDir()
+	root, binaries := assert.MustGet(filepath.Abs("../..")), t.TempDir()
 	replace, packages := map[string]string{}, map[string]string{}
 	for _, file := range goTestFiles(t, root) {
 		replace[filepath.Join(root, file)] = ""
@@ -136,7 +136,7 @@ func releasedGoTests(t *testing.T, release string, waiting []string) func() []ve
 		packages[filepath.Base(filepath.Dir(file))] = filepath.Join(root, filepath.Dir(file))
 	}
 	overlay := filepath.Join(binaries, "overlay.json")
-	assert.Must(t, os.WriteFile(overlay, orExit(json.Marshal(map[string]any{"Replace": replace})), 0o600))
+	assert.Must(t, os.WriteFile(overlay, assert.MustGet(json.Marshal(map[string]any{"Replace": replace})), 0o600))
 	build := exec.Command("go", "test", "-C", root, "-overlay", overlay, "-vet=off", "-ldflags=-s -w", "-c", "-o", binaries+"/", "./api/client/...")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("building the release's tests: %v\n%s", err, out)
@@ -223,19 +223,19 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 	assert.Must(t, os.CopyFS(filepath.Join(client, "recipes"), os.DirFS(filepath.Join(release, "api/client/js/recipes"))))
 	assert.Must(t, os.Symlink(filepath.Join(release, "api/client/js/README.md"), filepath.Join(client, "README.md")))
 	assert.Must(t, os.Symlink(filepath.Join(release, "LICENSE"), filepath.Join(root, "LICENSE")))
-	assert.Must(t, os.Symlink(orExit(filepath.Abs("../../cmd")), filepath.Join(root, "cmd"))) // a test compares the versions of client and binary
+	assert.Must(t, os.Symlink(assert.MustGet(filepath.Abs("../../cmd")), filepath.Join(root, "cmd"))) // a test compares the versions of client and binary
 	for _, name := range []string{"LICENSE", "build.js", "package.json", "tsconfig.json", "tsconfig.cjs.json"} {
-		assert.Must(t, os.WriteFile(filepath.Join(client, name), orExit(os.ReadFile("../../api/client/js/"+name)), 0o600))
+		assert.Must(t, os.WriteFile(filepath.Join(client, name), assert.MustGet(os.ReadFile("../../api/client/js/"+name)), 0o600))
 	}
 	assert.Must(t, os.Mkdir(filepath.Join(tests, "js/node_modules"), 0o700))
-	for _, e := range orExit(os.ReadDir("js/node_modules")) {
+	for _, e := range assert.MustGet(os.ReadDir("js/node_modules")) {
 		if path := "js/node_modules/" + e.Name(); e.Name() != "syllecta" { // build.js puts the client there
-			assert.Must(t, os.Symlink(orExit(filepath.Abs(path)), filepath.Join(tests, path)))
+			assert.Must(t, os.Symlink(assert.MustGet(filepath.Abs(path)), filepath.Join(tests, path)))
 		}
 	}
 	var suites []string
-	for _, file := range orExit(filepath.Glob(filepath.Join(tests, "js/*.test.ts"))) {
-		source := string(orExit(os.ReadFile(file)))
+	for _, file := range assert.MustGet(filepath.Glob(filepath.Join(tests, "js/*.test.ts"))) {
+		source := string(assert.MustGet(os.ReadFile(file)))
 		for _, name := range waiting {
 			call := fmt.Sprintf("test(%q,", name[strings.LastIndex(name, "/")+1:])
 			source = strings.ReplaceAll(source, call, fmt.Sprintf("%s { timeout: %d },", call, waitingSeconds*1000))
@@ -248,7 +248,7 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 	if out, err := exec.Command("node", filepath.Join(tests, "js/build.js")).CombinedOutput(); err != nil {
 		t.Fatalf("building the release's tests: %v\n%s", err, out)
 	}
-	tls, reporter := startTLSProxy(t), orExit(filepath.Abs("testdata/verdicts.mjs"))
+	tls, reporter := startTLSProxy(t), assert.MustGet(filepath.Abs("testdata/verdicts.mjs"))
 	return func() []verdict {
 		return runSuites(t, suites, func(suite string) *exec.Cmd {
 			cmd := newTenant(t).command(t, "node", "--test", "--test-force-exit", "--test-reporter="+reporter, "--test-timeout=300000", "dist/"+suite+".test.js")
@@ -274,12 +274,12 @@ func releasedPythonTests(t *testing.T, release string, waiting []string) func() 
 	linkManual(t, release, root)
 	client := filepath.Join(tests, pythonClient)
 	assert.Must(t, os.CopyFS(filepath.Join(client, "syllecta"), os.DirFS(pythonClient+"/syllecta")))
-	assert.Must(t, os.Symlink(orExit(filepath.Abs(pythonClient+"/pyproject.toml")), filepath.Join(client, "pyproject.toml")))
+	assert.Must(t, os.Symlink(assert.MustGet(filepath.Abs(pythonClient+"/pyproject.toml")), filepath.Join(client, "pyproject.toml")))
 	for _, name := range []string{"README.md", "recipes"} {
 		assert.Must(t, os.Symlink(filepath.Join(release, "api/client/python", name), filepath.Join(client, name)))
 	}
-	assert.Must(t, os.Symlink(orExit(filepath.Abs("python/.venv")), filepath.Join(tests, "python/.venv")))
-	runner := orExit(filepath.Abs("testdata/verdicts.py"))
+	assert.Must(t, os.Symlink(assert.MustGet(filepath.Abs("python/.venv")), filepath.Join(tests, "python/.venv")))
+	runner := assert.MustGet(filepath.Abs("testdata/verdicts.py"))
 	return func() []verdict {
 		return runSuites(t, pythonSuites(tests), func(suite string) *exec.Cmd {
 			cmd := newTenant(t).command(t, inPython(append([]string{"-c", withoutStragglers, runner, suite, fmt.Sprint(waitingSeconds)}, waiting...)...)...)

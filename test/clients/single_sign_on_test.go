@@ -93,20 +93,20 @@ func TestSingleSignOnBehindProxy(t *testing.T) {
 // signInAt follows the redirects as a new browser does, until it is sent to a sign-in link. Then it redeems the link.
 func signInAt(t *testing.T, proxy string, header http.Header) {
 	t.Helper()
-	browser := &http.Client{Jar: orExit(cookiejar.New(nil)), Timeout: patience}
+	browser := &http.Client{Jar: assert.MustGet(cookiejar.New(nil)), Timeout: patience}
 	browser.CheckRedirect = func(next *http.Request, _ []*http.Request) error {
 		if next.Response.StatusCode == http.StatusSeeOther { // the proxy and the provider redirect with 302
 			return http.ErrUseLastResponse
 		}
 		return nil
 	}
-	request := orExit(http.NewRequestWithContext(t.Context(), http.MethodGet, proxy, nil))
+	request := assert.MustGet(http.NewRequestWithContext(t.Context(), http.MethodGet, proxy, nil))
 	request.Header = header
 	response, err := browser.Do(request)
 	assert.Must(t, err)
 	defer response.Body.Close()
 	if response.StatusCode != http.StatusSeeOther {
-		t.Fatalf("signing in with %v: status = %d, want 303: %s", header, response.StatusCode, orExit(io.ReadAll(response.Body)))
+		t.Fatalf("signing in with %v: status = %d, want 303: %s", header, response.StatusCode, assert.MustGet(io.ReadAll(response.Body)))
 	}
 	redeemed, err := browser.PostForm(response.Header.Get("Location"), nil)
 	assert.Must(t, err)
@@ -153,7 +153,7 @@ func startListening(t *testing.T, cmd *exec.Cmd, address string) {
 
 // startIdentityProvider starts an OpenID Connect provider that signs everybody in as signOnUser, and returns its URL.
 func startIdentityProvider(t *testing.T) string {
-	key := orExit(rsa.GenerateKey(rand.Reader, 2048))
+	key := assert.MustGet(rsa.GenerateKey(rand.Reader, 2048))
 	encode := base64.RawURLEncoding.EncodeToString
 	respond := func(w http.ResponseWriter, body map[string]any) {
 		w.Header().Set("Content-Type", "application/json")
@@ -167,9 +167,9 @@ func startIdentityProvider(t *testing.T) string {
 	mux.HandleFunc("/token", func(w http.ResponseWriter, r *http.Request) {
 		expiry := time.Now().Add(time.Hour).Unix()
 		claims := map[string]any{"iss": "http://" + r.Host, "aud": signOnClient, "sub": "10769150350", "email": signOnUser, "exp": expiry}
-		signed := encode([]byte(`{"alg":"RS256"}`)) + "." + encode(orExit(json.Marshal(claims)))
+		signed := encode([]byte(`{"alg":"RS256"}`)) + "." + encode(assert.MustGet(json.Marshal(claims)))
 		digest := sha256.Sum256([]byte(signed))
-		token := signed + "." + encode(orExit(rsa.SignPKCS1v15(nil, key, crypto.SHA256, digest[:])))
+		token := signed + "." + encode(assert.MustGet(rsa.SignPKCS1v15(nil, key, crypto.SHA256, digest[:])))
 		respond(w, map[string]any{
 			"token_type": "Bearer", "access_token": token, "id_token": token, "expires_in": 3600, "expires_on": fmt.Sprint(expiry),
 		})

@@ -130,7 +130,7 @@ func NewSearchedNode(t *testing.T) *EventNode {
 		t.Helper()
 		body := fmt.Sprintf(`{"scope":%q,"key":%q,%s}`, scope, key, rest)
 		w := Call(t, n.Server, method, "/v1/record", body, AsTenant(n.Key))
-		mustHaveStatus(t, method+" /v1/record "+body, w, 200)
+		MustHaveStatus(t, method+" /v1/record "+body, w, 200)
 	}
 	send("POST", "orders", "order-2001", `"owner":"worker-1","lockMs":1000`)
 	send("POST", "mails", "order-2001", `"owner":"mailer","lockMs":1000`)

@@ -117,7 +117,7 @@ func (p *Pair) LoseNextResponse(t *testing.T) {
 	t.Helper()
 	left := p.HangUp(0, true)
 	w := Call(t, p.FollowerAPI, "GET", "/v1/record?scope=s&key=k", "", AsTenant(p.Key))
-	mustHaveStatus(t, "the read that opens the connection", w, 200)
+	MustHaveStatus(t, "the read that opens the connection", w, 200)
 	left.Store(1)
 }
 

@@ -93,18 +93,27 @@ func WantBody(t testing.TB, w *httptest.ResponseRecorder, status int, body strin
 	}
 }
 
-// mustHaveStatus stops the test unless a response has the status. request describes the request for the failure message.
-func mustHaveStatus(t testing.TB, request string, w *httptest.ResponseRecorder, status int) {
+// CheckStatus checks the status of a response, and returns whether it is the wanted one. request names the request in a failure.
+func CheckStatus(t testing.TB, request string, w *httptest.ResponseRecorder, want int) bool {
 	t.Helper()
-	if w.Code != status {
-		t.Fatalf("%s: status = %d, want %d; body: %s", request, w.Code, status, w.Body)
+	if w.Code != want {
+		t.Errorf("%s: status = %d, want %d; body: %s", request, w.Code, want, w.Body)
+	}
+	return w.Code == want
+}
+
+// MustHaveStatus is CheckStatus, but ends the test.
+func MustHaveStatus(t testing.TB, request string, w *httptest.ResponseRecorder, want int) {
+	t.Helper()
+	if !CheckStatus(t, request, w, want) {
+		t.FailNow()
 	}
 }
 
-// mustDecode is mustHaveStatus, and also decodes the JSON body into out.
+// mustDecode is MustHaveStatus, and also decodes the JSON body into out.
 func mustDecode(t testing.TB, request string, w *httptest.ResponseRecorder, status int, out any) {
 	t.Helper()
-	mustHaveStatus(t, request, w, status)
+	MustHaveStatus(t, request, w, status)
 	if err := json.Unmarshal(w.Body.Bytes(), out); err != nil {
 		t.Fatalf("%s: decoding %s: %v", request, w.Body, err)
 	}

@@ -56,7 +56,7 @@ func TestReplayManyEvents(t *testing.T) {
 	replay := func(body string) string {
 		t.Helper()
 		w := apitest.Call(t, n.Server, "POST", "/v1/replays", body, apitest.AsTenant(n.Key))
-		requireStatus(t, "replay "+body, w.Code, 200, w.Body.String())
+		apitest.MustHaveStatus(t, "replay "+body, w, 200)
 		return regexp.MustCompile(`,"nextCursor":"[^"]+"`).ReplaceAllString(w.Body.String(), "")
 	}
 	assert.Equal(t, "response to the dry run", replay(`{"type":"failing","limit":1199,"dryRun":true}`),

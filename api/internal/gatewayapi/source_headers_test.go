@@ -41,7 +41,7 @@ func TestHeadersAndTimeout(t *testing.T) {
 			path := apitest.SourcesPath + "/" + apitest.MakeSource(t, s, key, `{"provider":"stripe",`+settings+`}`).ID
 			if of == "destination" {
 				w := apitest.Call(t, s, "POST", path+"/destinations", `{"name":"crm",`+settings+`}`, apitest.AsTenant(key))
-				requireStatus(t, "creating the destination", w.Code, 201, w.Body.String())
+				apitest.MustHaveStatus(t, "creating the destination", w, 201)
 				path += "/destinations/crm"
 			}
 			wantHeaders(t, s, n, "X-Api-Key:canary1")
@@ -144,7 +144,7 @@ func TestEqualHeadersKeepTheirCiphertext(t *testing.T) {
 	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	sealed := func(headers string) string {
 		w := apitest.Call(t, s, "PATCH", apitest.SourcesPath+"/src_1", `{"callbackUrl":"https://a.example/","headers":`+headers+`}`, apitest.AsTenant(key))
-		requireStatus(t, "setting the headers "+headers, w.Code, 200, w.Body.String())
+		apitest.MustHaveStatus(t, "setting the headers "+headers, w, 200)
 		return string(n.Directory().Sources(1)[0].Headers)
 	}
 	first := sealed(`{"A":"1","B":"2"}`)

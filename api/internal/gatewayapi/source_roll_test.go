@@ -26,7 +26,7 @@ type rolledAnswer struct{ SigningSecret, PreviousSigningSecretEndsAt string }
 func roll(t *testing.T, s *apitest.Server, key, body string) (a rolledAnswer) {
 	t.Helper()
 	w := apitest.Call(t, s, "POST", apitest.SourcesPath+"/src_1/signing-secret", body, apitest.AsTenant(key))
-	requireStatus(t, "roll "+body, w.Code, 200, w.Body.String())
+	apitest.MustHaveStatus(t, "roll "+body, w, 200)
 	if err := json.Unmarshal(w.Body.Bytes(), &a); err != nil {
 		t.Fatalf("decoding the response %s: %v", w.Body, err)
 	}
@@ -38,7 +38,7 @@ func previousEnds(t *testing.T, s *apitest.Server, key string) string {
 	t.Helper()
 	var a rolledAnswer
 	w := apitest.Call(t, s, "GET", apitest.SourcesPath+"/src_1", "", apitest.AsTenant(key))
-	requireStatus(t, "showing the source", w.Code, 200, w.Body.String())
+	apitest.MustHaveStatus(t, "showing the source", w, 200)
 	if err := json.Unmarshal(w.Body.Bytes(), &a); err != nil {
 		t.Fatalf("decoding the response %s: %v", w.Body, err)
 	}

@@ -56,10 +56,10 @@ func TestPlanLimitsAtTheEdge(t *testing.T) {
 	apitest.WantBody(t, apitest.Call(t, s, "PUT", "/v1/record", strings.Replace(long, "}", `,"body":1}`, 1), auth), 200, `{"ok":true,"expiresAt":"2026-11-20T13:00:00.000Z"}`)
 	// At the limits, and with another plan from the next request on.
 	w := apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"5","body":"12345678","ttlSeconds":3600}`, auth)
-	checkStatus(t, "result at the plan's limits", w, 200)
+	apitest.CheckStatus(t, "result at the plan's limits", w, 200)
 	n.Apply(fsm.PutPlan{Plan: fsm.Plan{Name: "gold"}})
 	w = apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"6","body":"123456789","ttlSeconds":3601}`, auth)
-	checkStatus(t, "larger result after the change of the plan", w, 200)
+	apitest.CheckStatus(t, "larger result after the change of the plan", w, 200)
 }
 
 // TestPlansDoNotWidenTheNodesLimits wants the smaller of the two to hold.
@@ -87,7 +87,7 @@ func TestSuspended(t *testing.T) {
 		w := apitest.Call(t, s, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"held%d","owner":"me"}`, i), auth)
 		tokens = append(tokens, strings.Split(w.Body.String(), `"`)[7])
 	}
-	requireStatus(t, "saving a result", apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"done","body":1}`, auth), 200)
+	apitest.MustHaveStatus(t, "saving a result", apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"done","body":1}`, auth), 200)
 	w := apitest.Call(t, s, "PATCH", "/v1/admin/tenants/demo", `{"status":"suspended"}`, apitest.AsAdmin)
 	if w.Code != 200 || !strings.Contains(w.Body.String(), `"status":"suspended"`) {
 		t.Fatalf("suspending the tenant: got %d %s, want 200 and the status suspended", w.Code, w.Body)
@@ -118,7 +118,7 @@ func TestSuspended(t *testing.T) {
 	} {
 		request := c.method + " " + c.target + " " + c.body
 		w := apitest.Call(t, s, c.method, c.target, c.body, auth)
-		checkStatus(t, request, w, 200)
+		apitest.CheckStatus(t, request, w, 200)
 		assert.Contains(t, "response to "+request, w.Body.String(), c.answer)
 	}
 	apitest.WantProblem(t, apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"unclaimed","body":1}`, auth), problem.TenantSuspended)
@@ -153,7 +153,7 @@ func TestMonthlyLimitOfAPlan(t *testing.T) {
 	for i := range 2 {
 		w := apitest.Call(t, s, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"%d"}`, i), apitest.AsTenant(key))
 		if i == 0 {
-			requireStatus(t, "first claim", w, 200)
+			apitest.MustHaveStatus(t, "first claim", w, 200)
 			if got := w.Header()[rateLimit]; got != nil {
 				t.Fatalf("%s of the first claim = %q, want none", rateLimit, got)
 			}

@@ -82,7 +82,7 @@ func TestEachKeyHasItsOwnLimit(t *testing.T) {
 		apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(i), apitest.AsTenant(key))
 	}
 	apitest.WantProblem(t, apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(2), apitest.AsTenant(key)), problem.RateLimited)
-	checkStatus(t, "claim with another API key", apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(3), apitest.AsTenant(other)), 200)
+	apitest.CheckStatus(t, "claim with another API key", apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(3), apitest.AsTenant(other)), 200)
 }
 
 func TestBatchCostsItsClaims(t *testing.T) {
@@ -99,7 +99,7 @@ func TestBatchCostsItsClaims(t *testing.T) {
 	apitest.WantQuota(t, w, `"requests";q=20;w=2`, `"requests";r=5;t=1`)
 	apitest.WantProblem(t, w, problem.RateLimited)
 	w = batch(5)
-	checkStatus(t, "batch that fits the remaining tokens", w, 200)
+	apitest.CheckStatus(t, "batch that fits the remaining tokens", w, 200)
 	n.Advance(1999 * time.Millisecond)
 	apitest.WantProblem(t, batch(codec.MaxBatch), problem.RateLimited)
 	n.Advance(time.Millisecond)
@@ -109,7 +109,7 @@ func TestBatchCostsItsClaims(t *testing.T) {
 	apitest.WantQuota(t, w, `"requests";q=20;w=2`, `"requests";r=0;t=24`)
 	apitest.WantProblem(t, w, problem.RateLimited)
 	n.Advance(23_700 * time.Millisecond)
-	checkStatus(t, "batch after the wait", batch(1), 200)
+	apitest.CheckStatus(t, "batch after the wait", batch(1), 200)
 }
 
 // TestOnlyClaimsAreLimited calls every route with a key that has no token left.
@@ -225,7 +225,7 @@ func TestRefusedClaimsCostNothing(t *testing.T) {
 		apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(key[1:]))
 	}
 	for range 2 {
-		checkStatus(t, "claim", apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(key)), 200)
+		apitest.CheckStatus(t, "claim", apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(key)), 200)
 	}
 }
 
@@ -236,7 +236,7 @@ func TestNoLimitLeavesNoTrace(t *testing.T) {
 	for i := range 1000 {
 		w := apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(i), apitest.AsTenant(key))
 		apitest.WantQuota(t, w, "", "")
-		requireStatus(t, "claim "+apitest.ClaimOf(i), w, 200)
+		apitest.MustHaveStatus(t, "claim "+apitest.ClaimOf(i), w, 200)
 	}
 	if s.Records.PerKey().Len() != 0 {
 		t.Error("there are buckets")
@@ -298,7 +298,7 @@ func TestForwardedClaimInDoubtIsNotRefused(t *testing.T) {
 	apitest.Call(t, p.LeaderAPI, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(p.Key))
 	p.HangUp(1, true)
 	// The first attempt was granted, and a repeated claim of one's own lock needs no token.
-	checkStatus(t, "claim whose response was lost",
+	apitest.CheckStatus(t, "claim whose response was lost",
 		apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", apitest.ClaimOf(2), apitest.AsTenant(p.Key)), 200)
 	p.HangUp(1, false)
 	apitest.WantProblem(t, apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", apitest.ClaimOf(3), apitest.AsTenant(p.Key)), problem.OutcomeUnknown)

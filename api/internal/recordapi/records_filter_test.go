@@ -25,7 +25,7 @@ func newChargedNode(t *testing.T) *apitest.EventNode {
 	send := func(method, key, rest string) {
 		t.Helper()
 		body := fmt.Sprintf(`{"scope":"charges","key":%q,%s}`, key, rest)
-		requireStatus(t, method+" "+body, apitest.Call(t, n.Server, method, "/v1/record", body, apitest.AsTenant(n.Key)), 200)
+		apitest.MustHaveStatus(t, method+" "+body, apitest.Call(t, n.Server, method, "/v1/record", body, apitest.AsTenant(n.Key)), 200)
 	}
 	send("PUT", "old", `"status":402`)
 	n.Advance(13 * time.Hour)
@@ -63,7 +63,7 @@ func TestFilterRecords(t *testing.T) {
 		for cursor, more := "", true; more; {
 			var page types.LockList
 			w := apitest.Call(t, n.Server, "GET", "/v1/records?scope=charges&"+query+cursor, "", apitest.AsTenant(n.Key))
-			requireStatus(t, query, w, 200)
+			apitest.MustHaveStatus(t, query, w, 200)
 			if err := json.Unmarshal(w.Body.Bytes(), &page); err != nil {
 				t.Fatalf("%s: decoding %s: %v", query, w.Body, err)
 			}
@@ -85,7 +85,7 @@ func TestFilterRecords(t *testing.T) {
 	}
 	for _, query := range []string{"status=6xx", "status=99", "status=400+", "status=500-400", "status=failed", "status=402&state=lapsed",
 		"since=2026-11-22&until=2026-11-20", "since=soon"} {
-		checkStatus(t, query, apitest.Call(t, n.Server, "GET", "/v1/records?"+query, "", apitest.AsTenant(n.Key)), 400)
+		apitest.CheckStatus(t, query, apitest.Call(t, n.Server, "GET", "/v1/records?"+query, "", apitest.AsTenant(n.Key)), 400)
 	}
 	const earlier = `"earlierHolder":{"owner":"<w1>","fence":10995116277`
 	for target, want := range map[string]int{"s?takenOver=true": 2, "?scope=charges&key=twice": 1, "?scope=charges&key=again": 1, "?scope=charges&key=lapsed": 0} {

@@ -140,7 +140,7 @@ func TestUsageLimit(t *testing.T) {
 	n.Apply(fsm.UpdateTenant{Tenant: 1, SetMonthlyClaims: true, MonthlyClaims: 1})
 	s := apitest.NewServer(t, n, nil)
 	auth := apitest.AsTenant(key)
-	requireStatus(t, "first claim", apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"1"}`, auth), 200)
+	apitest.MustHaveStatus(t, "first claim", apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"1"}`, auth), 200)
 	w := apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"2"}`, auth)
 	if w.Header().Get("Retry-After") != "907200" {
 		t.Errorf("headers: %v", w.Header())
@@ -164,7 +164,7 @@ func TestBatch(t *testing.T) {
 		t.Fatal("a batch with a bad claim was partly proposed")
 	}
 	put := `{"scope":"s","key":"done","body":1}`
-	requireStatus(t, "saving a result", apitest.Call(t, s, "PUT", "/v1/record", put, auth), 200)
+	apitest.MustHaveStatus(t, "saving a result", apitest.Call(t, s, "PUT", "/v1/record", put, auth), 200)
 	before := n.Index
 	w := apitest.Call(t, s, "POST", "/v1/records", `{"records":[{"scope":"s","key":"1","fingerprint":"f"},{"scope":"s","key":"1"},
 		{"scope":"s","key":"done"},{"scope":"s","key":"1","fingerprint":"g"},{"scope":"s","key":"2"},
@@ -200,7 +200,7 @@ func TestBatchAnswerIsBounded(t *testing.T) {
 	n, key := fakenode.New(t, "n1")
 	s := apitest.NewServer(t, n, nil)
 	body := `"` + strings.Repeat("x", api.DefaultMaxRecordBodyBytes-2) + `"`
-	requireStatus(t, "saving the largest result",
+	apitest.MustHaveStatus(t, "saving the largest result",
 		apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"big","body":`+body+`}`, apitest.AsTenant(key)), 200)
 	claims := strings.Repeat(`{"scope":"s","key":"big"},`, codec.MaxBatch-1) + `{"scope":"s","key":"new"}`
 	w := apitest.Call(t, s, "POST", "/v1/records", `{"records":[`+claims+`]}`, apitest.AsTenant(key))
@@ -360,7 +360,7 @@ func TestDoubtfulResultIsRepeated(t *testing.T) {
 		request := c.method + " " + c.body
 		assert.Equal(t, "proposals of "+request, len(n.Proposed()), c.proposals)
 		if c.want == nil {
-			checkStatus(t, request, w, 200)
+			apitest.CheckStatus(t, request, w, 200)
 		} else {
 			apitest.WantProblem(t, w, c.want)
 		}
@@ -381,7 +381,7 @@ func TestListRecords(t *testing.T) {
 	}
 	wantStatus := func(body string) {
 		t.Helper()
-		requireStatus(t, "claim "+body, apitest.Call(t, s, "POST", "/v1/record", body, auth), 200)
+		apitest.MustHaveStatus(t, "claim "+body, apitest.Call(t, s, "POST", "/v1/record", body, auth), 200)
 	}
 	for _, body := range claims {
 		wantStatus(body)
@@ -405,7 +405,7 @@ func TestListRecords(t *testing.T) {
 		w := apitest.Call(t, s, "GET", "/v1/records"+tt.query, "", auth)
 		body := w.Body.String()
 		what := "list /v1/records" + tt.query
-		checkStatus(t, what, w, 200)
+		apitest.CheckStatus(t, what, w, 200)
 		assert.Equal(t, "records in the "+what, strings.Count(body, `{"scope":`), len(tt.want))
 		assert.Lacks(t, what, body, "cursor", "token", "foreign")
 		for _, part := range tt.want {
