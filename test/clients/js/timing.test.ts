@@ -216,13 +216,49 @@ test("a claim that stays open on a dead connection keeps no retry from the leade
   assert.ok(sent[0].signal.aborted, "an open request keeps the process from exiting")
 })
 
-test("without batches, a claim ends at the client's timeout if no server responds", async (t) => {
-  const { client, turn } = scripted(t, () => silence, { batching: false })
+test("without batches, a response may take as long as the wait and the client's timeout together", async (t) => {
+  const slowGrant = () => late(2500).then(() => grant({ leaseMs: 30_000 }))
+  const { client, turn } = scripted(t, slowGrant, { batching: false, timeoutMs: 2000 })
 
-  await assert.rejects(turn(client.claim("s", "k", { waitMs: 30_000 })), { code: "unavailable" })
+  const { lock } = await turn(client.claim("s", "k", { waitMs: 1000 }))
 
-  assert.ok(Date.now() < 15_500, `it took ${Date.now()} ms`)
+  assert.ok(lock)
 })
+
+test("without batches, claims that wait in line at a busy node are not repeated", async (t) => {
+  let freeAt = 0
+  function serveInOrder({ at }: Sent) {
+    freeAt = Math.max(freeAt, at) + 100
+    return late(freeAt - at).then(() => grant({ leaseMs: 60_000 }))
+  }
+  const { client, sent, turn } = scripted(t, serveInOrder, { batching: false })
+
+  await turn(Promise.all(Array.from({ length: 100 }, (_, key) => client.claim("s", key, { waitMs: 30_000 }))))
+
+  assert.equal(claimsOf(sent).length, 100)
+})
+
+test("without batches, a claim leaves its dead connection although the node responds to others", async (t) => {
+  const respond = () => (sent.length === 1 ? silence : grant({ leaseMs: 60_000 }))
+  const { client, sent, turn } = scripted(t, respond, { batching: false })
+  let claimedAt: number | undefined
+  const claiming = client.claim("s", "k", { waitMs: 30_000 }).then(() => (claimedAt = Date.now()))
+
+  while (claimedAt === undefined) await turn(late(200).then(() => client.claim("s", "other")))
+
+  assert.ok((await claiming) < 6000, `it took ${claimedAt} ms`)
+})
+
+for (const batching of [true, false]) {
+  test(`a claim whose first response outlasts its wait asks once more, with batching: ${batching}`, async (t) => {
+    const respond = ({ at }: Sent) => (at === 0 ? late(200).then(() => Response.json(inProgress)) : granted())
+    const { client, turn } = scripted(t, respond, { batching })
+
+    const { lock } = await turn(client.claim("s", "k", { waitMs: 100 }))
+
+    assert.ok(lock)
+  })
+}
 
 test("a batch at a frozen leader is given up, and its operations find the next", async (t) => {
   const { client, sent, turn } = scripted(t, (request) => (request.route === batch && request.at >= 2000 ? both() : frozen(0, granted)(request)))

@@ -40,7 +40,7 @@ export interface Attempt {
   /** The index of the first server. */
   readonly at: number
   readonly waitMs: number
-  /** How much longer than usual it stays open for a response. Other attempts begin meanwhile. */
+  /** How much longer than usual it stays open for a response. Others begin meanwhile, unless it waits in line at a busy node. */
   readonly graceMs: number
   readonly deadline: number
   readonly signal: Signal

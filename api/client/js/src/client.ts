@@ -314,13 +314,14 @@ export class Syllecta {
           return claim
         })
         if (claim.retryAfterMs === undefined) return claim
+        // The server lets a claim wait, unless it refuses the fingerprint.
+        const polls = atMostOnce || mismatch
+        // Even if the first response has used up the wait, the holder may have finished meanwhile.
+        if (skippedWaitMs > 0 && !polls) continue
         if (now() >= deadline) {
           if (mismatch) throw explainMismatch(mismatch, options as OnceOptions<unknown>)
           return claim
         }
-        // The server lets a claim wait, unless it refuses the fingerprint.
-        const polls = atMostOnce || mismatch
-        if (hurried && !polls) continue
         const leftMs = deadline - now()
         deadline -= await this.#transport.pause(id, Math.min(backoffMs(polls ? round : 0), claim.retryAfterMs, leftMs), leftMs, signal)
       }

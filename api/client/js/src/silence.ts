@@ -4,12 +4,16 @@ import { now } from "./time.js"
 export const patienceMs = 1000
 /** How long a node counts as silent, unless it responds. An election ends within that time. */
 export const memoryMs = 3000
+/** A busy node serves its requests out of order. One that is overtaken by more than this has probably not arrived. */
+const maxOvertakingMs = 4000
 const maxNodes = 64
 /** How many requests a silent node gets in a second. Each of them takes a connection. */
 const maxTries = 8
 
 interface Times {
   heardAt: number
+  /** When a part of any response last arrived. */
+  dataAt: number
   /** When a response last ended a pause, in which the node's connections may have died. */
   resumedAt: number
   /** When the newest request that has its response was sent. */
@@ -60,6 +64,18 @@ export class Silence {
     return sentAt < resumedAt && isPassedOver
   }
 
+  noteData(origin: string): void {
+    this.#times(origin).dataAt = now()
+  }
+
+  /** isInLine reports whether an overdue request seems to wait behind others, so that a copy would only lengthen the line. */
+  isInLine(origin: string, sentAt: number): boolean {
+    const { dataAt, servedUpTo } = this.#times(origin)
+    const lineMoves = now() < dataAt + patienceMs
+    const isLeftBehind = servedUpTo > sentAt + maxOvertakingMs
+    return lineMoves && !isLeftBehind && !this.suspectsConnection(origin, sentAt)
+  }
+
   /** missed notes that a request is overdue. A node that has responded to others since is only slow. */
   missed(origin: string, sentAt: number): void {
     this.#anyMissed = true
@@ -82,7 +98,8 @@ export class Silence {
     const known = this.#nodes.get(origin)
     if (known) return known
     if (this.#nodes.size >= maxNodes) this.#nodes.clear()
-    const times = { heardAt: -Infinity, resumedAt: -Infinity, servedUpTo: -Infinity, silentAt: -Infinity, probedAt: -Infinity, triedAt: -Infinity, tries: 0 }
+    const never = -Infinity
+    const times = { heardAt: never, dataAt: never, resumedAt: never, servedUpTo: never, silentAt: never, probedAt: never, triedAt: never, tries: 0 }
     this.#nodes.set(origin, times)
     return times
   }

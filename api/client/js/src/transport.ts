@@ -181,7 +181,7 @@ export class Transport {
       const first = !open.size && !failures
       const origin = this.#origins[at]!
       const graceMs = first && !this.#batcher.active ? (call.skippedWaitMs ?? 0) : 0
-      const attempt: Attempt = { first, at, waitMs, graceMs, deadline: deadline + waitMs, signal: abort, follows, origin, sentAt, dueAt: sentAt + patienceMs }
+      const attempt: Attempt = { first, at, waitMs, graceMs, deadline: deadline + waitMs + graceMs, signal: abort, follows, origin, sentAt, dueAt: sentAt + patienceMs }
       if (open.size) call.onDoubt?.()
       open.add(attempt)
       next = at + 1
@@ -251,8 +251,10 @@ export class Transport {
   }
 
   /** #check reports whether to ask another node, and when to check again. A node that may hold its response back is probed. */
-  #check({ origin, sentAt, dueAt, waitMs, at, signal }: Attempt): { overdue: boolean; againAt: number } {
+  #check({ origin, sentAt, dueAt, waitMs, graceMs, at, signal }: Attempt): { overdue: boolean; againAt: number } {
     const late = now() >= dueAt
+    const waitsInLine = late && graceMs > 0 && this.#silence.isInLine(origin, sentAt)
+    if (waitsInLine) return { overdue: false, againAt: now() + patienceMs / 4 }
     if (late) this.#silence.missed(origin, sentAt)
     let againAt = late ? Infinity : dueAt
     if (waitMs && !late) {
@@ -321,6 +323,7 @@ export class Transport {
     let cancel = timeOut(timeoutMs(), expire)
     let receivedBytes = 0
     const onData = (bytes: number) => {
+      this.#silence.noteData(url.origin)
       receivedBytes += bytes
       if (receivedBytes < progressBytes || abort.aborted) return
       receivedBytes = 0
