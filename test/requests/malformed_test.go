@@ -114,13 +114,17 @@ func newFixture(t *testing.T) *fixture {
 func (f *fixture) state() string {
 	f.c.T.Helper()
 	leader := f.c.Leader()
-	own := harness.NewClient(leader.URL(), f.keys[""])
+	// A busy machine can cause an election, and then a redirect or a 503 must not count as the record's state.
+	own := harness.NewClient(leader.URL(), f.keys[""]).Following()
+	read := func(scope, key string) []byte {
+		return harness.UntilTold(func() harness.Answer { return own.Get(scope, key).Answer }).Body
+	}
 	var tenants struct{ Tenants []json.RawMessage }
 	f.c.Admin(http.MethodGet, "/v1/admin/tenants", nil, &tenants)
 	return fmt.Sprintf("records %v, locks %v, usage %d and %d, tenants %s, k %s, completed %s, locked %s",
 		leader.Metric("syllecta_fsm_records"), leader.Metric("syllecta_fsm_locks"),
 		f.c.Usage("fixture"), f.c.Usage("limited"), tenants.Tenants,
-		own.Get("s", "k").Body, own.Get(fixtureScope, completedKey).Body, own.Get(fixtureScope, lockedKey).Body)
+		read("s", "k"), read(fixtureScope, completedKey), read(fixtureScope, lockedKey))
 }
 
 func (f *fixture) sendAll(t *testing.T, n *harness.Node, table []request) {
