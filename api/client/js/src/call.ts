@@ -18,7 +18,7 @@ export interface Call {
   batchFailed?: boolean
   /** How long the server may hold the response back. */
   waitMs?: number
-  /** The wait that a first claim does without. Its caller would accept a response that late. */
+  /** The caller's wait for a holder, if this request is sent without it. Unless the request is batched, it extends the first attempt's timeout. */
   skippedWaitMs?: number
   /** Lowers the client's timeout. */
   timeoutMs?: number
@@ -40,7 +40,7 @@ export interface Attempt {
   /** The index of the first server. */
   readonly at: number
   readonly waitMs: number
-  /** How much longer than usual it stays open for a response. Others begin meanwhile, unless it waits in line at a busy node. */
+  /** Extra time before this attempt times out. Retries can start during that time, unless the node is only busy. */
   readonly graceMs: number
   readonly deadline: number
   readonly signal: Signal

@@ -102,7 +102,8 @@ export class Transport {
 
   /**
    * firstClaimMayWait reports whether the first request of a claim may wait for a holder. Usually it may not, because a wait keeps
-   * it out of batches, and hides a dead connection. An unused fetch has neither, and may be a mock that expects a single request.
+   * it out of batches, and hides a dead connection. The exception is a custom fetch that has not returned a response yet:
+   * it has no idle connections, and it may be a test's mock that expects a single request.
    */
   get firstClaimMayWait(): boolean {
     return this.#http.isUnused() && this.#batching === undefined && !this.#intake.crowded
