@@ -1,6 +1,6 @@
 // Package stored gives tests the data directories and backups that released binaries wrote. There is one archive for each
 // release. The scripts in testdata that made the archives describe their contents: record.py for the releases before 0.5.0,
-// record_release.py for 0.5.0 and 0.6.0, and record_levelN.py for the first release of each later feature level N.
+// record_release.py for 0.5.0 and 0.6.0, and record_levelN.py for the releases of each later feature level N.
 package stored
 
 import (

@@ -43,6 +43,7 @@ var releaseTable = []releaseRow{
 	{"0.9.0", Release4d10f16, 9},
 	{"0.10.0", Release92dbb9e, 10},
 	{"0.11.0", "06fb93e52545223bc719ed643221f4f2c005881a", 11},
+	{"0.12.0", "9fddcb62b6fa27a5c90e3cad30264496d23a2d88", 11},
 }
 
 // ReleasesFrom returns the release with this version and all later ones, oldest first. It panics if the version is unknown.
