@@ -32,8 +32,8 @@ type requests struct {
 // Propose commits at most MaxCallsPerProposal calls in one log entry. It returns their results in order when the entry
 // is applied and every call has stopped waiting for a lock. For its errors, see the errors of this package.
 //
-// Under overload, Propose leaves out claims that would get a new lock. Their results have the Outcome 0. If no call remains, it
-// returns ErrOverloaded.
+// Under overload, Propose leaves out claims that would get a new lock. Their results have the outcome fsm.NotProposed. If no
+// call remains, it returns ErrOverloaded.
 func (q *requests) Propose(ctx context.Context, calls ...Call) ([]fsm.Result, Receipt, error) {
 	if len(calls) > MaxCallsPerProposal {
 		return nil, Receipt{}, fmt.Errorf("a proposal has %d calls, but the limit is %d", len(calls), MaxCallsPerProposal)

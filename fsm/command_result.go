@@ -4,6 +4,10 @@ package fsm
 // add new values at the end, and never renumber. The comment on each value names the fields of [Result] that are set.
 type Outcome uint8
 
+// NotProposed is the outcome of a call that the leader left out of its batch, because of overload or for lack of space. The
+// call never reached the log. It is the zero value, so a Result has this outcome until it is filled in.
+const NotProposed Outcome = 0
+
 const (
 	// OK: the command was applied. Commands about members and plans set Member or Plan. Existed tells whether the command's
 	// target existed before.

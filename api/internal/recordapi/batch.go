@@ -214,9 +214,9 @@ func (c *caller) runAll(ctx context.Context, calls []cluster.Call, each func(i i
 		var p *problem.Problem
 		r := &batch.results[i]
 		switch {
-		case batch.leftOut(r):
-			c.SetOverloaded(errors.Is(batch.full, cluster.ErrOverloaded))
-			p = c.InDoubt(problem.OfError(batch.full))
+		case r.Outcome == fsm.NotProposed:
+			c.SetOverloaded(errors.Is(batch.whyNotProposed(), cluster.ErrOverloaded))
+			p = c.InDoubt(problem.OfError(batch.whyNotProposed()))
 		case refused[i] != nil:
 			p = refused[i]
 		default:

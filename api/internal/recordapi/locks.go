@@ -254,8 +254,8 @@ func (c *caller) changeLocks(ctx context.Context, ops []LockOp, results []LockRe
 		}
 		r := &remaining[0]
 		remaining = remaining[1:]
-		if batch.leftOut(r) {
-			results[i].Problem = lockProblemOf(batch.full)
+		if r.Outcome == fsm.NotProposed {
+			results[i].Problem = lockProblemOf(batch.whyNotProposed())
 		} else {
 			results[i] = c.lockResultOf(op.Action, r)
 		}

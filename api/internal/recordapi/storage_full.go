@@ -12,12 +12,18 @@ import (
 type batchOutcome struct {
 	results []fsm.Result
 	receipt cluster.Receipt
-	// full is the reason why calls were left out, if any were. The fsm.Result of a call that was left out has the Outcome 0.
-	full error
+	// rejection is the error with which the node rejected the batch as a whole, for lack of space or because of overload. It is
+	// nil if the node accepted the batch.
+	rejection error
 }
 
-// leftOut reports whether the call with that result was left out for lack of space, or because of overload.
-func (*batchOutcome) leftOut(r *fsm.Result) bool { return r.Outcome == 0 }
+// whyNotProposed returns the error for the calls whose outcome is fsm.NotProposed.
+func (b *batchOutcome) whyNotProposed() error {
+	if b.rejection != nil {
+		return b.rejection
+	}
+	return cluster.ErrOverloaded // only overload makes the node leave out calls by itself
+}
 
 // claimWhatFits is like Node.Claim, but does not fail the whole batch if the node lacks space for some of its calls. It
 // leaves those calls out, so that the replays, renewals and releases in the batch still succeed.
@@ -26,16 +32,16 @@ func (*batchOutcome) leftOut(r *fsm.Result) bool { return r.Outcome == 0 }
 // fail. So after a refusal, claimWhatFits tries again without the calls that would get a new lock. If that is refused too,
 // it also leaves out the calls that would save a new result.
 func (c *caller) claimWhatFits(ctx context.Context, calls []cluster.Call) (batchOutcome, error) {
-	results, receipt, full := c.Node().Claim(ctx, calls...)
+	results, receipt, err := c.Node().Claim(ctx, calls...)
 	switch {
-	case full == nil: // only overload makes the node leave out calls by itself
-		return batchOutcome{results: results, receipt: receipt, full: cluster.ErrOverloaded}, nil
-	case errors.Is(full, cluster.ErrOverloaded):
-		return batchOutcome{results: make([]fsm.Result, len(calls)), full: full}, nil
-	case !errors.Is(full, cluster.ErrStorageFull):
-		return batchOutcome{}, full
+	case err == nil:
+		return batchOutcome{results: results, receipt: receipt}, nil
+	case errors.Is(err, cluster.ErrOverloaded): // no call was proposed
+		return batchOutcome{results: make([]fsm.Result, len(calls)), rejection: err}, nil
+	case !errors.Is(err, cluster.ErrStorageFull):
+		return batchOutcome{}, err
 	}
-	out := batchOutcome{results: make([]fsm.Result, len(calls)), full: full}
+	out := batchOutcome{results: make([]fsm.Result, len(calls)), rejection: err}
 	for _, withSaves := range [...]bool{true, false} {
 		var rest []cluster.Call
 		var indexes []int
@@ -61,7 +67,7 @@ func (c *caller) claimWhatFits(ctx context.Context, calls []cluster.Call) (batch
 		out.receipt = receipt
 		return out, nil
 	}
-	return batchOutcome{}, full
+	return batchOutcome{}, out.rejection
 }
 
 // creates reports whether a command would get a new lock, according to this node's state. If the parameter saves is true, it

@@ -13,7 +13,7 @@ import (
 // claim would get a new lock. Only such claims wait or are rejected.
 //
 // If all calls are rejected, it returns ErrOverloaded. Otherwise it proposes the remaining calls in their order, and the
-// result of a rejected claim has the Outcome 0.
+// result of a rejected claim has the outcome fsm.NotProposed.
 func (p *Proposer) ProposePaced(ctx context.Context, calls []Call, isNew func(fsm.Claim) bool) (_ []fsm.Result, _ Receipt, err error) {
 	arrived := time.Now()
 	if p.pacer.admitAll(arrived, calls) {
@@ -71,7 +71,7 @@ func (p *Proposer) proposeWithout(ctx context.Context, calls []Call, rejected []
 		return nil, Receipt{}, err
 	}
 	for _, i := range rejected {
-		results = slices.Insert(results, i, fsm.Result{})
+		results = slices.Insert(results, i, fsm.Result{Outcome: fsm.NotProposed})
 	}
 	return results, receipt, nil
 }

@@ -61,12 +61,11 @@ func claimOf(key string) fsm.Command { return claim(record(key), "owner") }
 func TestOverloadLeavesOutOnlyNewClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := newSlowBench(t)
-		const leftOut = 0
 		first := b.paced(claimOf("a"), claimOf("b"), claimOf("c"), claimOf("d"), claimOf("e"))
-		b.wantOutcomes(first, fsm.Granted, fsm.Granted, fsm.Granted, fsm.Granted, leftOut)
+		b.wantOutcomes(first, fsm.Granted, fsm.Granted, fsm.Granted, fsm.Granted, fsm.NotProposed)
 
 		mixed := b.paced(claimOf("f"), claimOf("a"), complete(record("a"), "1"), claimOf("g"), claimOf("a"), claim(record("b"), "rival"))
-		b.wantOutcomes(mixed, leftOut, fsm.Granted, fsm.Stored, leftOut, fsm.Cached, fsm.InProgress)
+		b.wantOutcomes(mixed, fsm.NotProposed, fsm.Granted, fsm.Stored, fsm.NotProposed, fsm.Cached, fsm.InProgress)
 
 		assert.Equal(t, "the error of a single claim", b.paced(claimOf("h")).err, ErrOverloaded)
 		for _, key := range []string{"e", "f", "g", "h"} {

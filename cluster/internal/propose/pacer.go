@@ -31,12 +31,19 @@ const (
 // pacer lets jobs start only as fast as the log can save their results. A claim is cheap, and its save arrives only after
 // the work. So by the time that the queue is long, too many locks have already been granted.
 //
-// Each new lock therefore adds the expected cost of its job to its tenant's debt. Costs and debts are measured in log
-// entries. The log repays one entry in the time that a commit takes, divided evenly among the tenants that have debts. For
-// example, an entry holds 31 results of 8 KB. If a commit takes 200 ms, 155 such jobs may start each second.
+// The pacer resembles a token bucket for each tenant, in which a token is one log entry. It counts the missing tokens, and
+// calls them the tenant's debt, so a full bucket needs no state. The bucket's size is the credit, and refilling it is repaying.
+// Each new lock adds the cost of its job to the debt. Beyond the credit, a claim waits for its turn, or is rejected if that
+// would take too long.
 //
-// Two observations correct that estimate. A tenant repays at least as fast as its jobs really finish, so a cluster that keeps
-// up rejects nothing. And it repays more slowly while its calls pile up in the queue: see proposalQueue.pressures.
+// It differs from a plain token bucket in these ways:
+//   - The cost is an estimate, because the result does not exist yet: see jobCosts.
+//   - The rate is measured. The log repays one entry in the time that a commit takes. For example, an entry holds 31 results
+//     of 8 KB. If a commit takes 200 ms, 155 such jobs may start each second.
+//   - The tenants that have debts share the rate evenly. They also share the credit: see shareOf.
+//   - A tenant repays at least as fast as its jobs really finish, so a cluster that keeps up rejects nothing: see noteCommit.
+//   - A tenant repays more slowly while its calls pile up in the queue: see proposalQueue.pressures.
+//   - After a rejection, claims beyond the credit are rejected without a wait: see overloadLasts.
 //
 // mu guards all fields. Lock it after Proposer.mu.
 type pacer struct {
@@ -191,7 +198,8 @@ func (p *pacer) noteQueue(now time.Time, q *proposalQueue) {
 	p.pressures = q.pressures(now, p.commits.usual())
 }
 
-// noteCommit notes an entry that has been committed.
+// noteCommit measures a committed entry, and repays the debts. Since the previous commit, each tenant has then repaid the
+// larger of two amounts: its share of the elapsed time, or the cost of its jobs that this entry finishes.
 func (p *pacer) noteCommit(now time.Time, took time.Duration, calls []*pendingCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
