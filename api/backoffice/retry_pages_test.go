@@ -338,3 +338,39 @@ func TestQuietDestinationWithStuckEventsIsNotFailing(t *testing.T) {
 	wantText(b, apitest.DemoPage, "has delivered nothing", "Sources 1 failing")
 	wantText(b, apitest.SourcePages, "The only source is failing.", "!Partly stuck")
 }
+
+func TestQuietDestinationWithoutConnectionIsFailing(t *testing.T) {
+	t.Parallel()
+	g, b := withDestinations(t)
+	h := &history{Gateway: g, b: b}
+	h.add("order.paid", fsm.DeliveryRetry)
+	old := h.Events()[0]
+	h.Node.Advance(time.Second)
+	h.add("user.created", fsm.DeliverySucceeded)
+	addBilling(t, g) // this destination stays healthy
+	h.Node.Advance(time.Second)
+	failure := fsm.Attempt{StartedAtMs: h.Node.NowMs, Error: "the connection was refused"}
+	stuck := delivery.StuckEvents{Count: 1, SinceMs: old.ReceivedAtMs, NewestMs: old.ReceivedAtMs, Event: old.ID, LastFailure: failure}
+	state := delivery.DestinationState{
+		Breaker: "open", FailingSinceMs: failure.StartedAtMs, LastFailure: failure, ConnectFailedAtMs: failure.StartedAtMs, Stuck: stuck,
+	}
+	h.Server.Gateway.Destination = func(s *fsm.Source) delivery.DestinationState {
+		if s.ID != old.Source {
+			return delivery.DestinationState{Breaker: "closed"}
+		}
+		return state
+	}
+	b.Submit(eventsPage+"/"+old.ID.String()+"/replay", "", 200)
+	h.Node.Advance(10 * time.Minute)
+	wantText(b, apitest.DemoPage, "(destination default) has delivered nothing", "the connection was refused",
+		"!keeps failing", "!behind on deliveries", "!(destination billing)")
+	wantText(b, stripePage+"/destinations/default", "Failing", "!Partly stuck")
+
+	t.Log("a new leader keeps the warning")
+	state = delivery.DestinationState{Breaker: "closed", InheritedFailure: failure, ConnectFailedAtMs: failure.StartedAtMs, Stuck: stuck}
+	wantText(b, apitest.DemoPage, "has delivered nothing since the leader changed", "!keeps failing")
+
+	t.Log("an inherited failure from before the last delivery does not count")
+	h.add("user.created", fsm.DeliverySucceeded)
+	wantText(b, apitest.DemoPage, "1 event that keeps failing", "!has delivered nothing")
+}

@@ -48,7 +48,8 @@ func (a *API) MonitorView() (view warnings.View, date time.Time, ok bool) {
 	n := *attached
 	view = warnings.View{
 		Node: n, Admin: true, Leads: n.IsLeader(),
-		Delivery: a.Gateway.DeliveryOf, Inherited: a.inheritedFailure, NewestStuckMs: a.newestStuckMs, Refusing: a.Gateway.RefusalsOfSources(),
+		Delivery: a.Gateway.DeliveryOf, Inherited: a.inheritedFailure, NewestStuckMs: a.newestStuckMs,
+		ConnectFailedAtMs: a.connectFailedAtMs, Refusing: a.Gateway.RefusalsOfSources(),
 	}
 	return view, n.Date(), true
 }
@@ -59,13 +60,18 @@ func (a *API) inheritedFailure(s *fsm.Source) fsm.Attempt {
 
 func (a *API) newestStuckMs(s *fsm.Source) int64 { return a.Gateway.Destination(s).Stuck.NewestMs }
 
+func (a *API) connectFailedAtMs(s *fsm.Source) int64 {
+	return a.Gateway.Destination(s).ConnectFailedAtMs
+}
+
 func (req *request) warningsView() warnings.View {
 	v := warnings.View{
 		Node: req.Node(), Admin: req.Role() != pipeline.RoleTenant, Leads: req.CaughtUp(),
-		Month:         func(id fsm.TenantID) *types.MonthUsage { return tenantapi.MonthOf(req.Node(), id) },
-		Inherited:     req.api.inheritedFailure,
-		NewestStuckMs: req.api.newestStuckMs,
-		Refusing:      req.api.Gateway.RefusalsOfSources(),
+		Month:             func(id fsm.TenantID) *types.MonthUsage { return tenantapi.MonthOf(req.Node(), id) },
+		Inherited:         req.api.inheritedFailure,
+		NewestStuckMs:     req.api.newestStuckMs,
+		ConnectFailedAtMs: req.api.connectFailedAtMs,
+		Refusing:          req.api.Gateway.RefusalsOfSources(),
 	}
 	v.Delivery, v.Intake = req.api.Gateway.SourceStates(req.Request)
 	if key := req.Key(); key != nil {

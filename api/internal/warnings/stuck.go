@@ -27,8 +27,15 @@ func (v *tenantView) eventsStuck() (found []types.Warning) {
 }
 
 // failsOnlyStuckEvents reports whether a destination has accepted newer events than all that still wait. Its last attempts may
-// have failed for hours, but only because nothing else has arrived.
+// have failed for hours, but only because nothing else has arrived. A failure to connect since the newest event is never the
+// fault of an event, so the destination then fails as a whole.
 func (v *tenantView) failsOnlyStuckEvents(s *fsm.Source, d *types.SourceDelivery) bool {
 	allWaitingAreStuck := d.Stuck != nil && d.Stuck.Count == d.Queued+d.Failed
-	return allWaitingAreStuck && v.Node.Arrivals(s.ID).LastTakenAtMs > v.NewestStuckMs(s)
+	if !allWaitingAreStuck {
+		return false
+	}
+	newestEventMs := v.Node.Arrivals(s.ID).LastTakenAtMs
+	acceptedNewer := newestEventMs > v.NewestStuckMs(s)
+	wentDown := v.ConnectFailedAtMs(s) >= newestEventMs
+	return acceptedNewer && !wentDown
 }

@@ -41,6 +41,8 @@ type breaker struct {
 	failingSinceMs int64
 	lastFailure    fsm.Attempt
 	lastFailed     fsm.EventID
+	// connectFailed says that the attempt lastFailure got no connection to the destination.
+	connectFailed bool
 	// inherited is a failed attempt of an earlier leader, whose event still waited for a retry when this term began. The
 	// first delivery clears it. It never affects when attempts are made.
 	inherited fsm.Attempt
@@ -71,9 +73,11 @@ func (b *breaker) note(a attemptStart, out outcome, nowMs int64, cooldown time.D
 		b.failingSinceMs = cmp.Or(b.failingSinceMs, last.StartedAtMs)
 		b.lastFailure = last
 		b.lastFailed = out.event.ID
+		b.connectFailed = out.sent && !out.response.connected
 	} else if b.pausedUntilMs <= nowMs { // a late success must not hide why the destination is paused
 		b.failingSinceMs = 0
 		b.lastFailure = fsm.Attempt{}
+		b.connectFailed = false
 		b.inherited = fsm.Attempt{}
 		b.warnAtMs = 0
 	}

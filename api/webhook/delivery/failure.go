@@ -72,6 +72,20 @@ func describe(err error) string {
 	return failedOther
 }
 
+// meansNoConnection reports whether a text of describe shows that an attempt could not connect. A stored attempt has only that
+// text. It is false for a timeout and a closed connection, because a handler can cause those for a single event.
+func meansNoConnection(text string) bool {
+	switch text {
+	case failedNotAllowed, failedName, failedResolver, failedRefused, failedUnreachable, failedCertificate, failedTLS:
+		return true
+	}
+	switch proxyFault(text) {
+	case errProxyUnreachable, errProxyResponse, errProxyCredentials, errProxyRefused, errProxyUpstream:
+		return true
+	}
+	return text == listeners.ErrMissing.Error()
+}
+
 // isEnd reports whether the destination closed the connection.
 func isEnd(err error) bool {
 	for _, end := range []error{io.EOF, io.ErrUnexpectedEOF, net.ErrClosed, syscall.ECONNRESET, syscall.EPIPE} {

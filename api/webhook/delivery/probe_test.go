@@ -24,6 +24,11 @@ import (
 // hang stands for a status that never comes, and refuse for a refused connection.
 const hang, refuse = -1, -2
 
+// dialError is an error that a simulated request gets before it has a connection.
+type dialError struct{ error }
+
+func (e dialError) Unwrap() error { return e.error }
+
 // scene is a source and its destination on a simulated clock, without a network. The destination takes 20 ms. It responds
 // with badStatus to events whose id begins with "bad", and to all while it is down.
 type scene struct {
@@ -107,7 +112,8 @@ func (someConn) RemoteAddr() net.Addr { return new(net.UnixAddr) }
 
 func (s *scene) RoundTrip(r *http.Request) (*http.Response, error) {
 	resp, err := s.handle(r)
-	if !errors.Is(err, syscall.ECONNREFUSED) {
+	_, dialFailed := errors.AsType[dialError](err)
+	if !dialFailed && !errors.Is(err, syscall.ECONNREFUSED) {
 		httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{Conn: someConn{}})
 	}
 	return resp, err

@@ -33,6 +33,9 @@ type DestinationState struct {
 	// InheritedFailure outlasts a leader. It is a failed attempt of an earlier leader whose event
 	// waited for a retry when this leader took office. It is zero once this leader has delivered an event.
 	InheritedFailure fsm.Attempt
+	// ConnectFailedAtMs is the start time of the last attempt if that attempt could not connect, and otherwise 0. Until a new
+	// leader has made an attempt, the last attempt of the stuck events counts.
+	ConnectFailedAtMs int64
 	// Stuck comes from the stored events, so it outlasts both a leader and a change of the destination.
 	Stuck StuckEvents
 }
@@ -90,6 +93,7 @@ func (w *Worker) Destination(s *fsm.Source) DestinationState {
 	state.FailingSinceMs = shown.failingSinceMs
 	state.LastFailure = shown.lastFailure
 	state.InheritedFailure = shown.inherited
+	state.ConnectFailedAtMs = shown.connectFailedAtMs(state.Stuck)
 	state.HoldsRetries = shown.pause > 0
 	nowMs := d.term.outbox.ClusterNowMs()
 	if shown.tripped() {
@@ -110,6 +114,18 @@ func (w *Worker) Destination(s *fsm.Source) DestinationState {
 		}
 	}
 	return state
+}
+
+// connectFailedAtMs returns the value of [DestinationState.ConnectFailedAtMs].
+func (b *breaker) connectFailedAtMs(stuck StuckEvents) int64 {
+	if b.connectFailed {
+		return b.lastFailure.StartedAtMs
+	}
+	onlyInherited := b.failingSinceMs == 0 && b.inherited.StartedAtMs != 0
+	if onlyInherited && meansNoConnection(stuck.LastFailure.Error) {
+		return stuck.LastFailure.StartedAtMs
+	}
+	return 0
 }
 
 // Resume ends the present pause of a destination, whatever its cause. It does nothing unless this node is the leader.
