@@ -37,12 +37,18 @@ note appears if scheduled backups are not configured. Notes do not affect the ex
 does the warning about single events that keep failing.
 
 The command exits with 0 if everything is healthy, 1 if something needs attention, 4 if the admin
-token is rejected, and 6 if no node responds.`,
+token is rejected, and 6 if no node responds.
+
+If you expect a warning, pass its code to --ignore. The warning is still printed, but no longer
+causes exit code 1. To see the codes, use --json.`,
 		Example: `  syllecta doctor
+  syllecta doctor --ignore locks_lapsed
   syllecta doctor --server https://10.0.0.11:4000,https://10.0.0.12:4000 --json`,
 	}
 	f.AddTo(cmd)
 	f.AddOperator(cmd)
+	// Any code is accepted, because the cluster may run a newer release than this binary.
+	ignored := cmd.Flags().StringSlice("ignore", nil, "do not exit with 1 for warnings with this `code`; can be repeated")
 	cmd.RunE = cli.Verb(func(cmd *cobra.Command, _ []string) error {
 		d, err := diagnose(f, cmd.Context())
 		if err = cmp.Or(err, cmd.Context().Err()); err != nil {
@@ -57,7 +63,7 @@ token is rejected, and 6 if no node responds.`,
 		if err := t.Print(d, func() error { return t.PrintText(diagnosisText(t, d)) }); err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(d.Warnings, affectsExitCode) {
+		if !d.fails(*ignored) {
 			return nil
 		}
 		return cli.FailSilently(d.exit, errors.New(d.Summary))
@@ -65,8 +71,22 @@ token is rejected, and 6 if no node responds.`,
 	return cmd
 }
 
-// affectsExitCode is false for stuck events, because one event that a handler rejects must not fail a script that checks the cluster.
-func affectsExitCode(w types.Warning) bool { return w.Code != "events_stuck" }
+// codeEventsStuck is always ignored, because one event that a handler rejects must not fail a script that checks the cluster.
+const codeEventsStuck = "events_stuck"
+
+// fails reports whether the command must exit with d.exit, although the user ignores the warnings with these codes.
+func (d *diagnosis) fails(ignored []string) bool {
+	if d.exit != cli.ExitFailure {
+		return true // the cluster could not be checked at all
+	}
+	// Ignored warnings may have pushed others out of a full list. Stuck events come last, so they hide no other code.
+	if d.More > 0 && !d.has(codeEventsStuck) {
+		return true
+	}
+	return slices.ContainsFunc(d.Warnings, func(w types.Warning) bool {
+		return w.Code != codeEventsStuck && !slices.Contains(ignored, w.Code)
+	})
+}
 
 // diagnosis has the cluster's own warnings, and warnings about the connections from this machine to the nodes.
 type diagnosis struct {
@@ -408,7 +428,7 @@ func sentence(w types.Warning) string {
 	if w.Tenant != "" {
 		w.Text = w.Tenant + ": " + w.Text
 	}
-	countsOtherThings := slices.Contains([]string{"source_refusing", "source_unmatched", "source_dropping", "events_stuck"}, w.Code)
+	countsOtherThings := slices.Contains([]string{"source_refusing", "source_unmatched", "source_dropping", codeEventsStuck}, w.Code)
 	if w.SourceID != "" && !countsOtherThings {
 		w.Text += ". " + cli.Count(w.Count, "event") + words.Form(w.Count, " is waiting", " are waiting")
 	}
