@@ -59,6 +59,7 @@ type claimRequest struct {
 	// or if that lease never expires.
 	holdersLease time.Duration
 	spent        time.Duration // see slot.spent
+	endsAtBusy   bool          // see request.endsAtBusy
 
 	// The functions of FailOpen and SafeErrors. They are pointers so that this type stays comparable, as in earlier releases.
 	failsOpen *func(error) bool
@@ -125,6 +126,9 @@ func AtMostOnce() ClaimOption { return func(r *claimRequest) { r.atMostOnce = tr
 // FailOpen tells [Client.Claim] that its caller will do the work without a lock if the claim fails with certain errors. The
 // function `proceeds` returns true for those errors. After such an error, the client leaves in place any lock that the
 // failed claim may have got. Releasing that lock would tell the next caller that nothing was done.
+//
+// An overloaded client rejects other claims without sending them. With this option it still asks the cluster, so that
+// completed work does not run again.
 func FailOpen(proceeds func(error) bool) ClaimOption {
 	return func(r *claimRequest) {
 		r.failsOpen = nil
@@ -208,7 +212,10 @@ func (r *claimRequest) failsOpenAfter(err error) bool {
 // wait, except with AtMostOnce.
 func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
 	// Only the first round needs a slot. A later one may wait for a lock, and would block the holder's nested calls.
-	first, err := c.intake.enterClaim(ctx, c.retryTime())
+	first, err := c.intake.enterClaim(ctx, r.Scope, c.retryTime())
+	if ctx.Err() == nil && r.failsOpenAfter(err) {
+		first, err = c.intake.enterLastChance(ctx, r.Scope, err, c.retryTime())
+	}
 	if err != nil {
 		return Claim{}, err
 	}
@@ -219,6 +226,10 @@ func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
 	sent := began
 	for interval := time.Duration(0); ; interval = nextPollInterval(interval) {
 		claim, err := c.askInSlot(ctx, r, sent, first)
+		if first.shed != nil && claim.Lock != nil && c.intake.savesPileUp() {
+			claim.Lock.startGiveBack(ctx)
+			return Claim{}, first.shed
+		}
 		first = slot{}
 		if c.pauseForRateLimit(ctx, r, err, began, interval) {
 			r.WaitMs = 0
@@ -278,6 +289,7 @@ func serverWaitMs(ctx context.Context, waitLeft time.Duration) int64 {
 func (c *Client) askInSlot(ctx context.Context, r *claimRequest, sent time.Time, s slot) (_ Claim, err error) {
 	defer func() { c.intake.leave(s, err) }()
 	r.spent = s.spent
+	r.endsAtBusy = s.shed != nil
 	return c.ask(ctx, r, sent)
 }
 

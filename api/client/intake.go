@@ -1,8 +1,6 @@
 package client
 
 import (
-	"cmp"
-	"container/list"
 	"context"
 	"net/http"
 	"sync"
@@ -21,6 +19,8 @@ const (
 	maxSaveBytesUnderWay = 1 << 20
 	minSaveBytes         = 1 << 10
 	maxSaveBytes         = 32 << 10
+	// maxWaitingSaves is the backlog of saves from which shed claims may add no more. The regular claims can cause as many.
+	maxWaitingSaves = maxClaimsUnderWay
 )
 
 // intake makes the client finish started work before it starts more. It limits the claims and the saves that are under way,
@@ -30,77 +30,85 @@ const (
 // The wait does not count toward a call's timeout while the calls ahead of it succeed. So a burst of any size completes. But
 // if claims keep arriving faster than they are served, the old ones fail: see shedClaims.
 //
+// Two rules protect the calls that the cluster would serve at once. A scope with only a few calls uses a small reserve of slots,
+// so it does not wait for other scopes. And a shed claim is still sent if its caller would run the work anyway: see
+// enterLastChance.
+//
 // mu guards all fields.
 type intake struct {
 	mu            sync.Mutex
 	claims, saves line
-	peak          int  // the most claims that have waited since their line was last empty
-	shedding      bool // lasting overload has been seen since the line of claims was last empty
+	lastChances   line // has no reserve, and uses respondedAt instead of movedAt
+	underWay      scopeCounts
+	unfinished    scopeCounts // the waiters, by slot.workScope
+	respondedAt   time.Time   // when a call last ended with the cluster's decision or with its `busy`
+	peak          int         // the most claims that have waited since their line was last empty
+	shedding      bool        // lasting overload has been seen since the line of claims was last empty
 }
 
-// line is the state of one kind of call.
-type line struct {
-	capacity, used int
-	waiting        list.List // of *waiter
-	nested         list.List // the claims of running work, which go first and are never shed
-	movedAt        time.Time // when a call that this line waits for last succeeded
-}
-
-type waiter struct {
-	queue   *list.List
-	weight  int
-	arrived time.Time
-	done    chan error // receives one value when the waiter leaves the line: nil if it has got its slot
-}
-
-// slot is the permission for one call. The zero value holds nothing.
-type slot struct {
-	line   *line
-	weight int
-	// spent is the part of the wait that counts toward the call's timeout.
-	spent time.Duration
-}
-
-// underLock is a context key that marks the work of a lock's holder.
+// underLock is a context key that marks the work of a lock's holder. Its value is the lock's scope.
 type underLock struct{}
 
 func newIntake() *intake {
-	return &intake{claims: line{capacity: maxClaimsUnderWay}, saves: line{capacity: maxSaveBytesUnderWay}}
+	return &intake{
+		claims:      line{regular: budget{capacity: maxClaimsUnderWay}, reserve: budget{capacity: reserveClaims}},
+		saves:       line{regular: budget{capacity: maxSaveBytesUnderWay}, reserve: budget{capacity: reserveSaveBytes}},
+		lastChances: line{regular: budget{capacity: maxClaimsUnderWay}},
+		underWay:    scopeCounts{},
+		unfinished:  scopeCounts{},
+	}
 }
 
 // enterClaim waits for a claim's slot. After an error, the claim must not be sent.
-func (in *intake) enterClaim(ctx context.Context, timeout time.Duration) (slot, error) {
-	return in.enter(ctx, &in.claims, 1, timeout)
+func (in *intake) enterClaim(ctx context.Context, scope string, timeout time.Duration) (slot, error) {
+	outerScope, nested := ctx.Value(underLock{}).(string)
+	return in.enter(ctx, slot{line: &in.claims, weight: 1, scope: scope, workScope: outerScope, nested: nested}, timeout)
+}
+
+// enterLastChance waits for a slot for a claim whose caller would run the work unprotected, because enterClaim has returned the
+// error shed. Only the cluster knows whether that work has run before.
+//
+// The timeout counts from the cluster's last response, so the caller loses no time while the cluster is down.
+func (in *intake) enterLastChance(ctx context.Context, scope string, shed error, timeout time.Duration) (slot, error) {
+	s, err := in.enter(ctx, slot{line: &in.lastChances, weight: 1, scope: scope, shed: shed}, timeout)
+	if err != nil && ctx.Err() == nil {
+		return slot{}, shed
+	}
+	return s, err
 }
 
 // enterSave waits for a save's slot. If it gets none, the result must still be kept for a retry. So it then returns an empty
 // slot whose time is spent.
-func (in *intake) enterSave(ctx context.Context, bytes int, timeout time.Duration) slot {
-	s, err := in.enter(ctx, &in.saves, min(max(bytes, minSaveBytes), maxSaveBytes), timeout)
+func (in *intake) enterSave(ctx context.Context, scope string, bytes int, timeout time.Duration) slot {
+	weight := min(max(bytes, minSaveBytes), maxSaveBytes)
+	s, err := in.enter(ctx, slot{line: &in.saves, weight: weight, scope: scope, workScope: scope}, timeout)
 	if err != nil {
 		return slot{spent: timeout}
 	}
 	return s
 }
 
-func (in *intake) enter(ctx context.Context, l *line, weight int, timeout time.Duration) (slot, error) {
+func (in *intake) enter(ctx context.Context, s slot, timeout time.Duration) (slot, error) {
 	in.mu.Lock()
-	if l.first() == nil && in.isOpen(l) {
-		l.used += weight
+	if s.line == &in.lastChances {
+		s.spent = time.Since(in.respondedAt)
+		if s.spent >= timeout {
+			in.mu.Unlock()
+			return slot{}, s.shed
+		}
+	}
+	if free := in.freeBudget(&s); free != nil {
+		in.take(&s, free)
 		in.mu.Unlock()
-		return slot{line: l, weight: weight}, nil
+		return s, nil
 	}
-	w := &waiter{queue: &l.waiting, weight: weight, arrived: time.Now(), done: make(chan error, 1)}
-	if l == &in.claims && ctx.Value(underLock{}) != nil {
-		w.queue = &l.nested
-	}
-	place := w.queue.PushBack(w)
-	if w.queue == &in.claims.waiting {
-		in.shedClaims(w.arrived, max(timeout, callTimeout))
-	}
+	w := in.enqueue(s, max(timeout, callTimeout))
 	in.mu.Unlock()
+	return in.wait(ctx, w, timeout)
+}
 
-	timer := time.NewTimer(timeout)
+func (in *intake) wait(ctx context.Context, w *waiter, timeout time.Duration) (slot, error) {
+	timer := time.NewTimer(timeout - w.spent)
 	defer timer.Stop()
 	for {
 		select {
@@ -108,32 +116,36 @@ func (in *intake) enter(ctx context.Context, l *line, weight int, timeout time.D
 			if err != nil {
 				return slot{}, err
 			}
-			return slot{line: l, weight: weight, spent: in.stuckFor(l, w)}, nil
+			w.spent = in.stuckFor(w)
+			return w.slot, nil
 		case <-ctx.Done():
-			in.giveUp(place, &Error{Problem: types.Problem{Title: "stopped waiting behind earlier requests"}, Err: context.Cause(ctx)})
+			in.giveUp(w, &Error{Problem: types.Problem{Title: "stopped waiting behind earlier requests"}, Err: context.Cause(ctx)})
 		case <-timer.C:
-			if left := timeout - in.stuckFor(l, w); left > 0 {
+			if left := timeout - in.stuckFor(w); left > 0 {
 				timer.Reset(left)
 			} else {
-				in.giveUp(place, &Error{Problem: types.Problem{Title: "timed out behind earlier requests, none of which succeeded"}})
+				in.giveUp(w, &Error{Problem: types.Problem{Title: "timed out behind earlier requests, none of which succeeded"}})
 			}
 		}
 	}
 }
 
-// stuckFor returns how long w has waited since its line last moved.
-func (in *intake) stuckFor(l *line, w *waiter) time.Duration {
+// stuckFor returns how much of its timeout w has used up.
+func (in *intake) stuckFor(w *waiter) time.Duration {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return min(time.Since(w.arrived), time.Since(l.movedAt))
+	if w.line == &in.lastChances {
+		return time.Since(in.respondedAt)
+	}
+	return min(time.Since(w.arrived), time.Since(w.line.movedAt))
 }
 
 // giveUp ends a wait with err, unless it has ended already. Only the waiter's own goroutine calls it.
-func (in *intake) giveUp(place *list.Element, err error) {
+func (in *intake) giveUp(w *waiter, err error) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	if len(place.Value.(*waiter).done) == 0 {
-		endWait(place, err)
+	if len(w.done) == 0 {
+		in.endWait(w, err)
 		in.advance()
 	}
 }
@@ -143,36 +155,95 @@ func (in *intake) leave(s slot, err error) {
 	if s.line == nil {
 		return
 	}
+	served := !isInconclusive(err)
+	busy := err != nil && CodeOf(err) == codeBusy
+	// Only these calls are ahead of the waiting ones. The success of others must not keep a stuck line from timing out.
+	wasInLine := s.budget == &in.claims.regular || s.budget == &in.saves.regular
+
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	s.line.used -= s.weight
-	if in.claims.first() == nil && in.saves.first() == nil {
-		return
+	s.budget.used -= s.weight
+	in.underWay.add(s.scope, -1)
+	if served || busy {
+		in.respondedAt = time.Now()
 	}
-	if CodeOf(err) == codeBusy {
+	if wasInLine && busy {
 		in.shedding = true // the overload has outlasted all retries
 	}
-	if !isInconclusive(err) {
-		s.line.movedAt = time.Now()
-		in.claims.movedAt = s.line.movedAt
+	if wasInLine && served {
+		s.line.movedAt = in.respondedAt
+		in.claims.movedAt = in.respondedAt
 	}
 	in.advance()
 }
 
+// savesPileUp reports whether a lock that a shed claim has got must be given back. Such claims do not wait for the saves, whose
+// line would otherwise grow for as long as the overload lasts.
+func (in *intake) savesPileUp() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return in.saves.waiting.Len() >= maxWaitingSaves
+}
+
 // The caller of each of the following methods holds in.mu.
+
+// freeBudget returns the budget that has a slot for a new call, or nil. If the line is open, nobody waits in it, because
+// advance has admitted them all.
+func (in *intake) freeBudget(s *slot) *budget {
+	switch {
+	case in.isOpen(s.line):
+		return &s.line.regular
+	case in.mayUseReserve(s):
+		return &s.line.reserve
+	default:
+		return nil
+	}
+}
 
 func (in *intake) isOpen(l *line) bool {
 	behindSaves := l == &in.claims && in.saves.waiting.Len() > 0
-	return l.used < l.capacity && !behindSaves
+	return l.regular.free() > 0 && !behindSaves
+}
+
+func (in *intake) take(s *slot, b *budget) {
+	s.budget = b
+	b.used += s.weight
+	in.underWay.add(s.scope, 1)
+}
+
+func (in *intake) enqueue(s slot, sheddingTimeout time.Duration) *waiter {
+	w := &waiter{slot: s, arrived: time.Now(), done: make(chan error, 1)}
+	s.line.add(w)
+	in.unfinished.add(s.workScope, 1)
+
+	switch s.line.queueOf(w) {
+	case &in.claims.waiting:
+		in.shedClaims(w.arrived, sheddingTimeout)
+	case &in.lastChances.waiting:
+		in.shedBefore(s.line, w.arrived.Add(-sheddingTimeout))
+	}
+	return w
+}
+
+func (in *intake) admit(w *waiter, b *budget) {
+	in.take(&w.slot, b)
+	in.endWait(w, nil)
+}
+
+func (in *intake) endWait(w *waiter, err error) {
+	w.line.remove(w)
+	in.unfinished.add(w.workScope, -1)
+	w.done <- err
 }
 
 // advance gives the free slots to the waiters.
 func (in *intake) advance() {
-	for _, l := range [...]*line{&in.saves, &in.claims} {
+	for _, l := range [...]*line{&in.saves, &in.claims, &in.lastChances} {
 		for l.first() != nil && in.isOpen(l) {
-			first := l.first()
-			l.used += first.Value.(*waiter).weight
-			endWait(first, nil)
+			in.admit(l.first(), &l.regular)
+		}
+		for w := in.nextForReserve(l); w != nil; w = in.nextForReserve(l) {
+			in.admit(w, &l.reserve)
 		}
 	}
 	if in.claims.waiting.Len() == 0 {
@@ -185,25 +256,23 @@ func (in *intake) advance() {
 // is no burst. From then on, claims wait for only a third of the timeout, so that the line is gone soon after
 // the overload.
 func (in *intake) shedClaims(now time.Time, timeout time.Duration) {
-	longestWait := func() time.Duration { return now.Sub(in.claims.waiting.Front().Value.(*waiter).arrived) }
+	longestWait := now.Sub(front(&in.claims.waiting).arrived)
 	grows := in.claims.waiting.Len() > in.peak
 	in.peak = max(in.peak, in.claims.waiting.Len())
-	if grows && longestWait() > 2*timeout {
+	if grows && longestWait > 2*timeout {
 		in.shedding = true
 	}
-	for in.shedding && longestWait() > timeout/3 { // never true for the new claim
-		endWait(in.claims.waiting.Front(), &Error{RetryAfter: time.Second, Problem: types.Problem{
+	if in.shedding {
+		in.shedBefore(&in.claims, now.Add(-timeout/3))
+	}
+}
+
+// shedBefore rejects the claims that have arrived before the cutoff. The line's newest claim must have arrived after it.
+func (in *intake) shedBefore(l *line, cutoff time.Time) {
+	for front(&l.waiting).arrived.Before(cutoff) {
+		in.endWait(front(&l.waiting), &Error{RetryAfter: time.Second, Problem: types.Problem{
 			Status: http.StatusServiceUnavailable, Code: codeBusy,
 			Title: "this client starts jobs faster than the cluster completes them; the claim was not sent",
 		}})
 	}
-}
-
-// first returns the waiter whose turn is next, or nil.
-func (l *line) first() *list.Element { return cmp.Or(l.nested.Front(), l.waiting.Front()) }
-
-func endWait(place *list.Element, err error) {
-	w := place.Value.(*waiter)
-	w.queue.Remove(place)
-	w.done <- err
 }

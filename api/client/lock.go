@@ -254,7 +254,7 @@ func (l *Lock) Complete(ctx context.Context, r types.Result) error {
 	if err := checkJSON(r.Headers, r.Body); err != nil {
 		return err
 	}
-	return l.client.inSaveSlot(ctx, len(r.Body), func(ctx context.Context) error { return l.save(ctx, r) })
+	return l.inSaveSlot(ctx, len(r.Body), func(ctx context.Context) error { return l.save(ctx, r) })
 }
 
 // CompleteFirst is like [Lock.Complete], but takes alternative results. It tries them in order, and moves on to the next one
@@ -274,7 +274,7 @@ func (l *Lock) CompleteFirst(ctx context.Context, results iter.Seq[types.Result]
 			return invalid
 		}
 		if left == nil {
-			err = l.client.inSaveSlot(ctx, len(r.Body), func(ctx context.Context) error { return l.put(ctx, l.client, r) })
+			err = l.inSaveSlot(ctx, len(r.Body), func(ctx context.Context) error { return l.put(ctx, l.client, r) })
 			if refusesBody(err) {
 				continue
 			}

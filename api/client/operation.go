@@ -31,10 +31,11 @@ var (
 // The client decodes the response to every kind of operation as a types.ClaimResult. That works because a holder needs only
 // the field LeaseMs from the responses to the other kinds, and ClaimResult has that field, too.
 type operation struct {
-	kind  *kind
-	body  []byte
-	claim *claimRequest // nil unless kind is claimKind
-	spent time.Duration // see slot.spent
+	kind       *kind
+	body       []byte
+	claim      *claimRequest // nil unless kind is claimKind
+	spent      time.Duration // see slot.spent
+	endsAtBusy bool          // see request.endsAtBusy
 	// repeated says that the operation was sent more than once, so a copy of it may still reach the cluster.
 	repeated atomic.Bool
 }
@@ -45,7 +46,7 @@ func (c *Client) sendClaim(ctx context.Context, claim *claimRequest) (*types.Cla
 	if e.err != nil {
 		return nil, fmt.Errorf("%w: %w", errNotSent, e.err)
 	}
-	op := &operation{kind: claimKind, body: e.b, claim: claim, spent: claim.spent}
+	op := &operation{kind: claimKind, body: e.b, claim: claim, spent: claim.spent, endsAtBusy: claim.endsAtBusy}
 	result, err := c.operate(ctx, op)
 	if err == nil && op.repeated.Load() {
 		claim.unanswered = claim // only one of the copies was answered
@@ -99,7 +100,10 @@ func (c *Client) operate(ctx context.Context, op *operation) (result *types.Clai
 	}
 
 	alone := false
-	r := &request{method: op.kind.method, path: op.kind.path, repeatable: true, repeated: &op.repeated, spent: op.spent}
+	r := &request{
+		method: op.kind.method, path: op.kind.path, repeatable: true,
+		repeated: &op.repeated, spent: op.spent, endsAtBusy: op.endsAtBusy,
+	}
 	err = c.retry(ctx, r, func() (err error) {
 		if !alone {
 			result, err = c.joinBatch(ctx, op)
@@ -127,6 +131,7 @@ func (op *operation) sendTo(ctx context.Context, c *Client) (*types.ClaimResult,
 	}
 	r.repeated = &op.repeated
 	r.spent = op.spent
+	r.endsAtBusy = op.endsAtBusy
 	return call[types.ClaimResult](ctx, c, r)
 }
 

@@ -20,7 +20,7 @@ type holding struct{ scope, key string }
 func (l *Lock) heldBy(ctx context.Context) context.Context {
 	name := holding{l.held.Scope, l.held.Key}
 	outer, _ := ctx.Value(name).([]*Lock)
-	ctx = context.WithValue(ctx, underLock{}, true)
+	ctx = context.WithValue(ctx, underLock{}, l.held.Scope)
 	return context.WithValue(ctx, name, append(slices.Clip(outer), l))
 }
 

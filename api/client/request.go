@@ -61,6 +61,9 @@ type request struct {
 
 	// spent is how much of the time for retries has passed before the call.
 	spent time.Duration
+	// endsAtBusy is set for a claim's last chance. An overloaded cluster still returns saved results, so `busy` means that
+	// there is none, and a retry would only add to the overload.
+	endsAtBusy bool
 	// largestPart is the size of the largest operation, if the body is a batch.
 	largestPart int
 
@@ -369,6 +372,8 @@ func (r *request) retryDeadline(ctx context.Context, began time.Time, retryTime 
 func (c *Client) mayRetry(r *request, e *Error, unreached int) bool {
 	switch {
 	case c.once || !r.worthRepeating(e):
+		return false
+	case r.endsAtBusy && e.Code == codeBusy:
 		return false
 	case e.maybeDone() && !r.repeatable: // the request could take effect twice
 		return false

@@ -55,7 +55,7 @@ func savedFailure(r *types.Record) error {
 func (l *Lock) saveValue(ctx context.Context, body []byte, encodeErr error) (kept bool, err error) {
 	ctx = context.WithoutCancel(ctx)
 	timeout := min(reportTimeout, l.client.timeout)
-	slot := l.client.intake.enterSave(ctx, len(body), timeout)
+	slot := l.client.intake.enterSave(ctx, l.held.Scope, len(body), timeout)
 	defer func() { l.client.intake.leave(slot, err) }()
 	ctx, cancel := context.WithTimeout(ctx, timeout-slot.spent)
 	defer cancel()
@@ -87,8 +87,9 @@ func (l *Lock) saveValue(ctx context.Context, body []byte, encodeErr error) (kep
 }
 
 // inSaveSlot calls save when it is the turn of a result of that size: see the type intake.
-func (c *Client) inSaveSlot(ctx context.Context, bytes int, save func(context.Context) error) (err error) {
-	slot := c.intake.enterSave(ctx, bytes, c.timeout)
+func (l *Lock) inSaveSlot(ctx context.Context, bytes int, save func(context.Context) error) (err error) {
+	c := l.client
+	slot := c.intake.enterSave(ctx, l.held.Scope, bytes, c.timeout)
 	defer func() { c.intake.leave(slot, err) }()
 	if _, bounded := ctx.Deadline(); !bounded && slot.spent > 0 {
 		var cancel context.CancelFunc

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict"
 import { test, type TestContext } from "node:test"
 import { Syllecta, type ClientOptions, type OnceOptions, type SyllectaError } from "syllecta"
+import { idempotency } from "syllecta/fetch"
 
 type Fields = { scope: string; key: string; waitMs?: number }
 type Outcome = { status?: number; [field: string]: unknown }
@@ -10,7 +11,12 @@ type Script = (kind: string, fields: Fields) => Outcome | Promise<Outcome>
 const granted = { cached: false, locked: true, token: "t", fence: 1, leaseMs: 0 }
 const inProgress = { cached: false, locked: false, retryAfterMs: 1500 }
 const busy = { status: 503, code: "busy", retryAfterMs: 1000 }
-const kinds: Record<string, string> = { "POST /v1/record": "claim", "PUT /v1/record": "save", "GET /v1/record": "read" }
+const kinds: Record<string, string> = {
+  "POST /v1/record": "claim",
+  "PUT /v1/record": "save",
+  "GET /v1/record": "read",
+  "POST /v1/record/release": "release",
+}
 const logBytesPerMs = 256
 const tickMs = 100
 /** More claims than can be under way. */
@@ -274,3 +280,123 @@ for (const { name, first, withdrawn } of [
     assert.equal(read.size, withdrawn)
   })
 }
+
+/** timeOfSmallJob runs jobs of another scope, and returns how many milliseconds they took. */
+async function timeOfSmallJob(jobs: Import, count = 1): Promise<number> {
+  const began = Date.now()
+  const orders = Array.from({ length: count }, (_, i) => jobs.client.once("orders", `${began}-${i}`, () => 1))
+  await jobs.turn(Promise.all(orders))
+  return Date.now() - began
+}
+
+test("a small job passes the failing saves of another scope", async (t) => {
+  const jobs = new Import(t)
+  jobs.script = (kind, { scope }) => (kind === "save" && scope === "import" ? { status: 500 } : granted)
+  jobs.start(40, () => "x".repeat(33_000))
+  await jobs.turn(sleep(5000))
+  const tookMs = await timeOfSmallJob(jobs)
+  const manyTookMs = await timeOfSmallJob(jobs, 50)
+  jobs.script = () => granted
+  await jobs.turn()
+  await jobs.turn(jobs.client.flush())
+  assert.ok(tookMs < 600, `the small job took ${tookMs} ms`)
+  assert.ok(manyTookMs < 2000, `more jobs than the reserve takes took ${manyTookMs} ms`)
+})
+
+test("a small job passes the burst of another scope", async (t) => {
+  const jobs = new Import(t)
+  jobs.start(2500, () => "x".repeat(4000))
+  for (let i = 0; i < 3; i++) {
+    const tookMs = await timeOfSmallJob(jobs)
+    assert.ok(tookMs < 12_000, `the small job took ${tookMs} ms, and the burst takes 40 s`)
+  }
+  await jobs.wantAllDone()
+})
+
+test("a burst with a new scope for each job completes", async (t) => {
+  const jobs = new Import(t)
+  const results = Array.from({ length: 1500 }, (_, i) => jobs.client.once(`scope-${i}`, "k", () => "x".repeat(8000)))
+  await jobs.turn(Promise.all(results))
+  assert.ok(Date.now() < 55_000, `the burst took ${Date.now()} ms`)
+})
+
+/** failingOpen returns a function that sends a request through a middleware with failOpen, and reports whether the handler ran. */
+function failingOpen({ client }: Import): (key: string) => Promise<boolean> {
+  return async (key) => {
+    let ran = false
+    const handle = idempotency(client, { scope: "import", principal: () => "customer", failOpen: true }, () => {
+      ran = true
+      return new Response("done")
+    })
+    const response = await handle(new Request("https://shop.invalid/", { method: "POST", headers: { "idempotency-key": key } }))
+    await response.text()
+    return ran
+  }
+}
+
+test("with failOpen, a shed claim is sent once, and a replay does not run again", async (t) => {
+  const jobs = new Import(t)
+  const send = failingOpen(jobs)
+  let record: Fields | undefined
+  jobs.script = (kind, fields) => {
+    if (kind === "save") record = fields
+    return granted
+  }
+  await jobs.turn(send("old"))
+
+  let newClaims = 0
+  jobs.script = (_, { key }) => {
+    if (key.endsWith(":new")) newClaims++
+    return key.endsWith(":old") ? { cached: true, record } : busy
+  }
+  const requests: Promise<boolean>[] = []
+  for (let second = 0; second < 18; second++) {
+    jobs.start(second === 0 ? 2 * crowd : 100, () => 1)
+    if (second === 8) requests.push(send("old"), send("new"))
+    await jobs.turn(sleep(1000))
+  }
+  await jobs.turn()
+  assert.equal(await requests[0], false, "the replay ran again")
+  assert.equal(await requests[1], true, "the new request did not run")
+  assert.equal(newClaims, 1)
+})
+
+test("with failOpen, a shed claim gives its lock back while saves pile up", async (t) => {
+  const jobs = new Import(t)
+  const requests: string[] = []
+  jobs.script = (kind, { key }) => {
+    if (key.endsWith(":new")) requests.push(kind)
+    return granted
+  }
+  jobs.start(2200, () => sleep(3000).then(() => "x".repeat(8000)))
+  await jobs.turn(sleep(6000))
+  const ran = failingOpen(jobs)("new")
+  await jobs.turn(sleep(35_000))
+  jobs.start(2, () => 1) // the line still grows, so the old claim is shed
+  await jobs.wantAllDone()
+  assert.equal(await ran, true)
+  assert.equal(requests.includes("release"), true)
+  assert.equal(requests.includes("save"), false)
+})
+
+test("failOpen loses no time during an outage", async (t) => {
+  const jobs = new Import(t)
+  await timeOfSmallJob(jobs)
+  jobs.script = () => ({ status: 503, code: "no_leader" })
+  jobs.start(3 * crowd, () => 1)
+  await jobs.turn(failingOpen(jobs)("new"))
+  assert.ok(Date.now() < 20_000, `the request ended after ${Date.now()} ms`)
+  await jobs.turn()
+})
+
+test("unbatched claims that an outage has swallowed do not block later calls", async (t) => {
+  const jobs = new Import(t, { batching: false, timeoutMs: 3000 })
+  jobs.script = (_, { key }) => (key === "later" ? granted : new Promise(() => {}))
+  jobs.start(crowd, () => 1)
+  await jobs.turn(sleep(10_000))
+  await jobs.turn(jobs.client.once("import", "later", () => 1))
+  assert.ok(Date.now() < 11_000, `the later job ended after ${Date.now()} ms`)
+  jobs.script = () => ({ cached: false, state: "absent" })
+  await jobs.turn()
+  await jobs.turn(jobs.client.flush())
+})

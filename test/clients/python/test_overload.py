@@ -13,13 +13,19 @@ from urllib.parse import parse_qsl, urlsplit
 from syllecta import OutcomeUnknown, Syllecta, Unavailable
 from syllecta._node import Exchange
 from syllecta._reactor import reactor
+from syllecta.asgi import IdempotencyMiddleware
 
 Fields = dict[str, Any]
 
 GRANTED = {"locked": True, "token": "t", "fence": 1, "leaseMs": 0}
 IN_PROGRESS = {"locked": False, "retryAfterMs": 1000}
 BUSY = {"status": 503, "code": "busy", "retryAfterMs": 1000}
-KINDS = {("POST", "/v1/record"): "claim", ("PUT", "/v1/record"): "save", ("GET", "/v1/record"): "read"}
+KINDS = {
+    ("POST", "/v1/record"): "claim",
+    ("PUT", "/v1/record"): "save",
+    ("GET", "/v1/record"): "read",
+    ("POST", "/v1/record/release"): "release",
+}
 LOG_BYTES_PER_SECOND = 256_000
 TICK_SECONDS = 1 / 16  # less than the client takes for a standstill
 CROWD = 600  # more claims than can be under way
@@ -224,3 +230,89 @@ class Overload(unittest.IsolatedAsyncioTestCase):
 
     async def test_a_hedged_claim_that_ends_in_busy_is_withdrawn(self) -> None:
         self.assertEqual(await self.withdrawn_after(None), {"0", "1"})
+
+    async def seconds_of_small_job(self, count: int = 1) -> float:
+        began = self.elapsed
+
+        @self.client.once("orders", key=lambda i: f"order-{began}-{i}")
+        async def order(i: int) -> int:
+            return 1
+
+        await self.turn(asyncio.gather(*map(order, range(count))))
+        return self.elapsed - began
+
+    async def test_a_small_job_passes_the_failing_saves_of_another_scope(self) -> None:
+        self.log.script = lambda kind, fields: {"status": 500} if kind == "save" and fields["scope"] == "import" else GRANTED
+        self.start(40, size=33_000)
+        await self.turn(asyncio.sleep(5))
+        self.assertLess(await self.seconds_of_small_job(), 1)
+        self.assertLess(await self.seconds_of_small_job(50), 2, "more jobs than the reserve takes")
+        self.log.script = lambda kind, fields: GRANTED
+        await self.want_all_done()
+
+    async def test_a_small_job_passes_the_burst_of_another_scope(self) -> None:
+        self.start(1500, size=8000)
+        for _ in range(3):
+            self.assertLess(await self.seconds_of_small_job(), 12, "the burst takes 48 s")
+        await self.want_all_done()
+
+    async def test_a_burst_with_a_new_scope_for_each_job_completes(self) -> None:
+        async def work(key: int) -> str:
+            return "x" * 8000
+
+        for i in range(1000):
+            job = self.client.once(f"scope-{i}", key=lambda key: key)(work)
+            self.jobs.append(asyncio.create_task(job(i)))
+        await self.want_all_done()
+
+    async def runs_failing_open(self, key: str) -> bool:
+        """Sends a request through a middleware with fail_open, and reports whether the handler ran."""
+        ran = asyncio.Event()
+
+        async def app(request, receive, send) -> None:
+            ran.set()
+            await send({"type": "http.response.start", "status": 200, "headers": []})
+            await send({"type": "http.response.body", "body": b"done"})
+
+        middleware = IdempotencyMiddleware(app, self.client, scope="import", principal=lambda _: "customer", fail_open=True)
+        request = {"type": "http", "method": "POST", "path": "/", "query_string": b"", "headers": [(b"idempotency-key", key.encode())]}
+        incoming = asyncio.Queue()
+        incoming.put_nowait({"type": "http.request", "body": b""})
+        await middleware(request, incoming.get, asyncio.Queue().put)
+        return ran.is_set()
+
+    def requests_of(self, idempotency_key: str) -> list[str]:
+        return [kind for kind, key in self.log.requests if key.endswith(":" + idempotency_key)]
+
+    async def test_with_fail_open_a_shed_claim_is_sent_once_and_a_replay_does_not_run_again(self) -> None:
+        record = {"status": 200, "headers": {}, "body": "done", "expiresAt": "2100-01-01T00:00:00Z"}
+        self.log.script = lambda kind, fields: {"cached": True, "record": record} if fields["key"].endswith(":old") else BUSY
+        for second in range(18):
+            self.start(CROWD if second in (0, 7) else 100)
+            if second == 8:
+                replay = asyncio.create_task(self.runs_failing_open("old"))
+                new = asyncio.create_task(self.runs_failing_open("new"))
+            await self.turn(asyncio.sleep(1))
+        await self.errors()
+        self.assertFalse(await self.turn(replay))
+        self.assertTrue(await self.turn(new))
+        self.assertEqual(self.requests_of("new"), ["claim"])
+
+    async def test_with_fail_open_a_shed_claim_gives_its_lock_back_while_saves_pile_up(self) -> None:
+        self.start(2200, size=8000, seconds=3)
+        await self.turn(asyncio.sleep(6))
+        ran = asyncio.create_task(self.runs_failing_open("new"))
+        await self.turn(asyncio.sleep(31))
+        self.start(2)  # the line still grows, so the old claim is shed
+        self.assertTrue(await self.turn(ran))
+        await self.want_all_done()
+        self.assertIn("release", self.requests_of("new"))
+        self.assertNotIn("save", self.requests_of("new"))
+
+    async def test_fail_open_loses_no_time_during_an_outage(self) -> None:
+        await self.seconds_of_small_job()
+        self.log.script = lambda kind, fields: {"status": 503, "code": "no_leader"}
+        self.start(3 * CROWD)
+        self.assertTrue(await self.turn(self.runs_failing_open("new")))
+        self.assertLess(self.elapsed, 16)
+        await self.errors()

@@ -10,8 +10,12 @@ export interface Call {
   body?: (waitMs: number) => string
   /** Lets an attempt travel in a batch, unless it is large or may wait. */
   kind?: Operation["kind"]
-  /** Makes a claim or a save pass the intake before it is sent. */
-  needsSlot?: boolean
+  /** Makes a claim or a save pass the intake before it is sent, as a call of this scope. */
+  intakeScope?: string
+  /** Says after which errors the caller of a claim does the work without a lock. */
+  failsOpen?: (error: unknown) => boolean
+  /** Is set for a claim's last chance. An overloaded cluster still returns saved results, so `busy` means that there is none. */
+  endsAtBusy?: boolean
   /** Is told how long the call has waited for its slot, if it had to. */
   onWaited?: (ms: number) => void
   /** Is set once a batch with this call has failed as a whole. */

@@ -341,7 +341,20 @@ export class Syllecta {
     const body = (waitMs: number) => `${JSON.stringify(fields).slice(0, -1)},"waitMs":${waitMs}}`
     let askedLeaseMs: number | undefined
     const onDoubt = () => ((askedLeaseMs = fields.lockMs ?? defaultLeaseMs), noteDoubt())
-    const call: Call = { kind: "claim", method: "POST", path: "/v1/record", body, waitMs, skippedWaitMs, signal, unsentSignal, needsSlot, onWaited, onDoubt }
+    const call: Call = {
+      kind: "claim",
+      method: "POST",
+      path: "/v1/record",
+      body,
+      waitMs,
+      skippedWaitMs,
+      signal,
+      unsentSignal,
+      intakeScope: needsSlot ? fields.scope : undefined,
+      failsOpen: origin.failsOpen,
+      onWaited,
+      onDoubt,
+    }
     const reply = await this.#transport.call<Response>(call)
     const { cached, token, takeover, soleOwner, retryAfterMs, leaseRemainingMs } = reply.value
     if (waiting && leaseRemainingMs) {
@@ -356,6 +369,11 @@ export class Syllecta {
     const repeated = terms.hasUnseenClaims() || (origin.programsOwner && hasOnlyRemainder)
     const id = { scope: fields.scope, key: fields.key, token }
     const lock = new Lock(this.#link, id, reply.value, reply, { inDoubt, askedLeaseMs, repeated, ...origin })
+    if (reply.insteadOfLock) {
+      onSettled()
+      this.#link.backlog.include(lock.giveBack().catch(() => {})) // a failed release is retried in the background
+      throw reply.insteadOfLock
+    }
     try {
       // The lease counts from before the claim, so a long wait has used it up.
       if (lock.renewalDue) await lock.renew()

@@ -13,6 +13,8 @@ export interface RecordID {
 /** Hold hides its id in a function, because Node prints the context of a promise along with it. */
 export interface Hold {
   ended: boolean
+  /** Is missing if an older version of this package has made the hold. */
+  scope?: string
   covers: (id: RecordID) => boolean
   /** What the function has returned. Only for that promise is it certain that the function waits for it. */
   returned?: unknown
@@ -31,6 +33,12 @@ function storage(): AsyncLocalStorage<Hold[]> | undefined {
 
 export const current = (): Hold[] => storage()?.getStore()?.filter(({ ended }) => !ended) ?? []
 
+/** heldScope returns the scope of the innermost key that the calling code holds, or undefined if it holds none. */
+export function heldScope(): string | undefined {
+  const innermost = current().at(-1)
+  return innermost && (innermost.scope ?? "")
+}
+
 /** holdOf finds the function that holds a key, if the calling code is that function or a task that it has started. */
 export const holdOf = (id: RecordID): Hold | undefined => current().find(({ covers }) => covers(id))
 
@@ -38,7 +46,7 @@ export const holdOf = (id: RecordID): Hold | undefined => current().find(({ cove
 export async function holding<T>(id: RecordID, lost: Signal, work: (hold: Hold) => Promise<T>): Promise<T> {
   const covers = ({ apiKey, origins, scope, key }: RecordID) =>
     !lost.aborted && key === id.key && scope === id.scope && apiKey === id.apiKey && origins.some((origin) => id.origins.includes(origin))
-  const hold: Hold = { ended: false, covers }
+  const hold: Hold = { ended: false, scope: id.scope, covers }
   try {
     return await (storage()?.run([...current(), hold], work, hold) ?? work(hold))
   } finally {

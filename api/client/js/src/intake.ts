@@ -1,7 +1,9 @@
 // How the client finishes started work before it starts more. The clients for Go and Python have the same rule and the same numbers.
 import { SyllectaError } from "./errors.js"
 import type { Signal } from "./halt.js"
-import { current } from "./held.js"
+import { heldScope } from "./held.js"
+import { Line, type Budget, type Slot, type Waiter } from "./line.js"
+import { Reserve } from "./reserve.js"
 import { blockedSince, now, onAbort, timeOut } from "./time.js"
 
 /** Enough for a full batch in flight, and for the next one. */
@@ -10,53 +12,16 @@ const maxClaimsUnderWay = 512
 const maxSaveBytesUnderWay = 1 << 20
 const minSaveBytes = 1 << 10
 const maxSaveBytes = 32 << 10
+const reserveClaims = 32
+const reserveSaveBytes = 3 * maxSaveBytes
+/** The backlog of saves from which shed claims may add no more. The regular claims can cause as many. */
+const maxWaitingSaves = maxClaimsUnderWay
 /** The default timeout. A shorter one must not make a burst look like lasting overload. */
 const minSheddingTimeoutMs = 15_000
 const retryAfterMs = 1000
 
-/** Slot is the permission for one call. */
-export interface Slot {
-  readonly line: Line
-  readonly weight: number
-  /** The part of the wait that counts toward the call's timeout. */
-  readonly spentMs: number
-}
-
-interface Waiter {
-  readonly arrivedAt: number
-  hasLeft: boolean
-  next?: Waiter
-  admit(): void
-  reject(error: unknown): void
-}
-
-/** Line is the state of one kind of call. Its waiters form a linked list, because shifting a long array is slow. */
-class Line {
-  used = 0
-  waiting = 0
-  /** When a call that this line waits for last succeeded. */
-  movedAt = -Infinity
-  #first?: Waiter
-  #last?: Waiter
-
-  get first(): Waiter | undefined {
-    while (this.#first?.hasLeft) this.#first = this.#first.next
-    if (!this.#first) this.#last = undefined
-    return this.#first
-  }
-
-  push(waiter: Waiter): void {
-    this.waiting++
-    if (this.#last) this.#last.next = waiter
-    else this.#first = waiter
-    this.#last = waiter
-  }
-
-  take(weight: number, spentMs: number): Slot {
-    this.used += weight
-    return { line: this, weight, spentMs }
-  }
-}
+/** Ending is "served" if the cluster has decided the call, even if it has rejected it for good. */
+export type Ending = "served" | "busy" | "failed"
 
 /**
  * Intake limits the claims and the saves that are under way, including their retries. Further ones wait in order of arrival, and no
@@ -64,12 +29,16 @@ class Line {
  *
  * The wait does not count toward a call's timeout while the calls ahead of it succeed, so a burst can outlast the timeout.
  * A call that need not wait gets its slot synchronously, and without a timer.
+ *
+ * Two rules protect the calls that the cluster would serve at once. A scope with only a few calls uses a small reserve of slots, so
+ * it does not wait for other scopes. And a shed claim is still sent if its caller would run the work anyway: see enterLastChance.
  */
 export class Intake {
-  readonly #claims = new Line()
-  readonly #saves = new Line()
-  /** The claims of running work go first, and are never shed. They take the slots of #claims. */
-  readonly #nested = new Line()
+  readonly #claims = new Line(maxClaimsUnderWay, reserveClaims)
+  readonly #saves = new Line(maxSaveBytesUnderWay, reserveSaveBytes)
+  /** This line moves whenever a call of any line ends with the cluster's decision or with its `busy`. */
+  readonly #lastChances = new Line(maxClaimsUnderWay, 0)
+  readonly #reserve = new Reserve()
   /** The most claims that have waited since their line was last empty. */
   #peak = 0
   /** Lasting overload has been seen since the line of claims was last empty. */
@@ -77,79 +46,133 @@ export class Intake {
 
   /** While this is true, a new claim must not wait for a holder in its slot. That leaves slots for the holders' nested calls. */
   get crowded(): boolean {
-    return this.#claims.used >= maxClaimsUnderWay / 2 || this.#saves.first !== undefined
+    return this.#claims.regular.free <= maxClaimsUnderWay / 2 || this.#saves.first !== undefined
   }
 
-  enterClaim(timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
-    if (this.#admitsClaim()) return this.#claims.take(1, 0)
-    signal?.throwIfAborted()
-    if (current().length) return this.#wait(this.#nested, 1, timeoutMs, signal)
-    this.#shedClaims(Math.max(timeoutMs, minSheddingTimeoutMs))
-    return this.#wait(this.#claims, 1, timeoutMs, signal)
+  /**
+   * While this is true, a lock that a shed claim has got must be given back. Such claims do not wait for the saves, whose line would
+   * otherwise grow for as long as the overload lasts.
+   */
+  get savesPileUp(): boolean {
+    return this.#saves.waiting.size >= maxWaitingSaves
   }
 
-  enterSave(bytes: number, timeoutMs: number): Slot | Promise<Slot> {
+  get #respondedAt(): number {
+    return this.#lastChances.movedAt
+  }
+
+  enterClaim(scope: string, timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
+    const outerScope = heldScope()
+    const nested = outerScope !== undefined
+    return this.#enter(this.#claims.newSlot(1, scope, outerScope, nested), timeoutMs, signal)
+  }
+
+  /**
+   * enterLastChance is for a claim whose caller would run the work unprotected, because enterClaim has failed with the error shed.
+   * Only the cluster knows whether that work has run before.
+   *
+   * The timeout counts from the cluster's last response, so the caller loses no time while the cluster is down.
+   */
+  enterLastChance(scope: string, shed: unknown, timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
+    const slot = this.#lastChances.newSlot(1, scope)
+    slot.spentMs = now() - this.#respondedAt
+    if (slot.spentMs >= timeoutMs) throw shed
+    return this.#enter(slot, timeoutMs, signal)
+  }
+
+  enterSave(scope: string, bytes: number, timeoutMs: number): Slot | Promise<Slot> {
     const weight = Math.min(Math.max(bytes, minSaveBytes), maxSaveBytes)
-    if (this.#admitsSave()) return this.#saves.take(weight, 0)
-    return this.#wait(this.#saves, weight, timeoutMs)
+    return this.#enter(this.#saves.newSlot(weight, scope, scope), timeoutMs)
   }
 
-  /** noteOverload is for a call that still got `busy` after all its retries. Call it before leave. */
-  noteOverload(): void {
-    this.#shedding = true
+  /** leave notes how a call has ended, and frees its slot. */
+  leave(slot: Slot, ending: Ending): void {
+    // Only these calls are ahead of the waiting ones. The success of others must not keep a stuck line from timing out.
+    const wasInLine = slot.budget === this.#claims.regular || slot.budget === this.#saves.regular
+    if (ending !== "failed") {
+      this.#lastChances.movedAt = now()
+      this.#reserve.isOpen = true
+    }
+    if (wasInLine && ending === "busy") this.#shedding = true // the overload has outlasted all retries
+    if (wasInLine && ending === "served") {
+      slot.line.movedAt = this.#respondedAt
+      this.#claims.movedAt = this.#respondedAt
+    }
+    this.free(slot)
   }
 
-  /** leave frees a slot. served says that the cluster has decided the call, even if it has rejected it for good. */
-  leave({ line, weight }: Slot, served: boolean): void {
-    line.used -= weight
-    if (served) {
-      line.movedAt = now()
-      this.#claims.movedAt = line.movedAt
+  /** free passes a slot on, even if its call continues. */
+  free(slot: Slot): void {
+    if (!slot.isFreed) {
+      slot.isFreed = true
+      slot.budget!.free += slot.weight
+      this.#reserve.underWay.add(slot.scope, -1)
     }
     this.#advance()
   }
 
-  #admitsClaim(): boolean {
-    return this.#claims.used < maxClaimsUnderWay && !this.#saves.first
+  #enter(slot: Slot, timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
+    const { line, nested } = slot
+    if (this.#isOpen(line)) return this.#take(slot, line.regular)
+    signal?.throwIfAborted()
+    if (this.#reserve.admits(slot)) return this.#take(slot, line.reserve)
+
+    const sheddingTimeoutMs = Math.max(timeoutMs, minSheddingTimeoutMs)
+    if (line === this.#claims && !nested) this.#shedClaims(sheddingTimeoutMs)
+    if (line === this.#lastChances) shedOlderThan(line, sheddingTimeoutMs)
+    return this.#wait(slot, timeoutMs, signal)
   }
 
-  #admitsSave(): boolean {
-    return this.#saves.used < maxSaveBytesUnderWay
+  #isOpen(line: Line): boolean {
+    const behindSaves = line === this.#claims && this.#saves.first !== undefined
+    return line.regular.free > 0 && !behindSaves
   }
 
-  /** #advance gives all free slots to the waiters, so a new call that finds a free slot overtakes nobody. */
+  #take(slot: Slot, budget: Budget): Slot {
+    slot.budget = budget
+    budget.free -= slot.weight
+    this.#reserve.underWay.add(slot.scope, 1)
+    return slot
+  }
+
+  /** #advance gives all free slots to the waiters, so a new call that finds its line open overtakes nobody. */
   #advance(): void {
-    while (this.#saves.first && this.#admitsSave()) this.#saves.first.admit()
-    while (this.#nested.first && this.#admitsClaim()) this.#nested.first.admit()
-    while (this.#claims.first && this.#admitsClaim()) this.#claims.first.admit()
-    if (!this.#claims.first) {
+    this.#advanceLine(this.#saves)
+    this.#advanceLine(this.#claims)
+    this.#advanceLine(this.#lastChances)
+    if (this.#claims.waiting.size === 0) {
       this.#shedding = false
       this.#peak = 0
     }
   }
 
-  #wait(queue: Line, weight: number, timeoutMs: number, signal?: Signal): Promise<Slot> {
-    const line = queue === this.#nested ? this.#claims : queue
+  #advanceLine(line: Line): void {
+    while (line.first && this.#isOpen(line)) line.first.admit(line.regular)
+    for (let waiter = this.#reserve.next(line); waiter; waiter = this.#reserve.next(line)) waiter.admit(line.reserve)
+  }
+
+  #wait(slot: Slot, timeoutMs: number, signal?: Signal): Promise<Slot> {
+    const { line, workScope } = slot
     return new Promise((resolve, reject) => {
-      let countsFrom = now()
+      let countsFrom = now() - slot.spentMs
       let cancelTimer: () => void
       const stuckMs = (): number => now() - Math.max(countsFrom, line.movedAt)
       const endWait = (): void => {
-        waiter.hasLeft = true
-        queue.waiting--
+        line.delete(waiter)
+        this.#reserve.unfinished.add(workScope, -1)
         cancelTimer()
         stopListening()
       }
       const waiter: Waiter = {
-        arrivedAt: countsFrom,
-        hasLeft: false,
-        admit() {
-          const spentMs = stuckMs()
-          if (spentMs >= timeoutMs) return waiter.reject(timedOut())
+        slot,
+        arrivedAt: now(),
+        admit: (budget) => {
+          slot.spentMs = stuckMs()
+          if (slot.spentMs >= timeoutMs) return waiter.reject(timedOut())
           endWait()
-          resolve(line.take(weight, spentMs))
+          resolve(this.#take(slot, budget))
         },
-        reject(error) {
+        reject: (error) => {
           endWait()
           reject(error)
         },
@@ -169,8 +192,9 @@ export class Intake {
         })
       }
       const stopListening = onAbort(signal, giveUp)
-      checkAfter(timeoutMs)
-      queue.push(waiter)
+      checkAfter(timeoutMs - slot.spentMs)
+      line.add(waiter)
+      this.#reserve.unfinished.add(workScope, 1)
     })
   }
 
@@ -179,16 +203,20 @@ export class Intake {
    * no burst. From then on, claims wait for only a third of the timeout, so that the line is gone soon after the overload.
    */
   #shedClaims(timeoutMs: number): void {
-    const grows = this.#claims.waiting > this.#peak
-    this.#peak = Math.max(this.#peak, this.#claims.waiting)
-    if (!grows && !this.#shedding) return
-    for (let oldest = this.#claims.first; oldest; oldest = this.#claims.first) {
-      const limitMs = this.#shedding ? timeoutMs / 3 : 2 * timeoutMs
-      if (now() - oldest.arrivedAt <= limitMs) return
-      this.#shedding = true
-      oldest.reject(busy())
-    }
+    const waiting = this.#claims.waiting.size
+    const grows = waiting > this.#peak
+    this.#peak = Math.max(this.#peak, waiting)
+    if (grows && longestWaitMs(this.#claims) > 2 * timeoutMs) this.#shedding = true
+    if (this.#shedding) shedOlderThan(this.#claims, timeoutMs / 3)
   }
+}
+
+function longestWaitMs({ waiting }: Line): number {
+  return waiting.first ? now() - waiting.first.arrivedAt : 0
+}
+
+function shedOlderThan(line: Line, limitMs: number): void {
+  while (longestWaitMs(line) > limitMs) line.waiting.first!.reject(busy())
 }
 
 function timedOut(): SyllectaError {

@@ -342,8 +342,9 @@ export class Lock {
   async #end(call: Call) {
     this.#state = "ending"
     this.#last = call
+    const intakeScope = call.kind === "save" ? this.#id.scope : undefined
     try {
-      await this.#link.transport.call({ timeoutMs: endTimeoutMs, needsSlot: call.kind === "save", ...call })
+      await this.#link.transport.call({ timeoutMs: endTimeoutMs, intakeScope, ...call })
       if (call.kind === "save") this.#settled = true
     } catch (error) {
       if (!isVerdict(error) && this.#last === call) this.#endLater(call, error as SyllectaError)

@@ -4,7 +4,8 @@ import type { Attempt, Call, Exchange, Sent, Success } from "./call.js"
 import { hasCode, messageOf, SyllectaError } from "./errors.js"
 import { Halt, type Signal } from "./halt.js"
 import { sender, type HTTPRequest, type Sender } from "./http.js"
-import { Intake } from "./intake.js"
+import { Intake, type Ending } from "./intake.js"
+import type { Slot } from "./line.js"
 import type { Observer } from "./observer.js"
 import { inWorker } from "./plain.js"
 import { isGatewayFault, isTemporary, leaderSilent, maybeApplied, problemOf } from "./problem.js"
@@ -48,7 +49,10 @@ export interface ClientOptions {
   observer?: Observer
 }
 
-export type Reply<T> = Success<T> & Sent
+export interface Reply<T> extends Success<T>, Sent {
+  /** Is set if the intake cannot take the result of this claim's work. The caller must give back a lock, and throw this error. */
+  insteadOfLock?: unknown
+}
 
 /** Timing says how long one request may take. */
 interface Timing {
@@ -131,27 +135,50 @@ export class Transport {
   call<T>(call: Call): Promise<Reply<T>> {
     const timeoutMs = Math.min(call.timeoutMs ?? Infinity, this.#timeoutMs)
     // Workers forbid a request to wait for another, and a request that they end would never free its slot.
-    return call.needsSlot && !inWorker ? this.#repeatInSlot(call, timeoutMs) : this.#repeat(call, timeoutMs)
+    if (call.intakeScope === undefined || inWorker) return this.#repeat(call, timeoutMs)
+    return this.#passIntake(call, call.intakeScope, timeoutMs)
   }
 
-  async #repeatInSlot<T>(call: Call, timeoutMs: number): Promise<Reply<T>> {
+  async #passIntake<T>(call: Call, scope: string, timeoutMs: number): Promise<Reply<T>> {
     const intake = this.#intake
-    let slot = call.kind === "save" ? intake.enterSave(byteLength(call.body!(0)), timeoutMs) : intake.enterClaim(timeoutMs, call.unsentSignal)
+    let slot =
+      call.kind === "save"
+        ? intake.enterSave(scope, byteLength(call.body!(0)), timeoutMs)
+        : intake.enterClaim(scope, timeoutMs, call.unsentSignal)
+    let shed: unknown
     if ("then" in slot) {
       const arrivedAt = now()
-      slot = await slot
+      slot = await slot.catch((error: unknown) => {
+        if (!call.failsOpen?.(error)) throw error
+        shed = error
+        return intake.enterLastChance(scope, shed, timeoutMs, call.unsentSignal)
+      })
       call.onWaited?.(now() - arrivedAt)
     }
-    let served = true
+
+    const leftMs = timeoutMs - slot.spentMs
+    const cancelTimer = this.#limitSlot(call, slot, leftMs)
+    let ending: Ending = "served"
     try {
-      return await this.#repeat<T>(call, timeoutMs - slot.spentMs)
+      const reply = await this.#repeat<T>(shed ? { ...call, endsAtBusy: true, skippedWaitMs: 0 } : call, leftMs)
+      if (shed && intake.savesPileUp) reply.insteadOfLock = shed
+      return reply
     } catch (error) {
-      if (error instanceof SyllectaError && hasCode(error.cause, "busy")) intake.noteOverload()
-      served = error instanceof SyllectaError && error.status !== undefined && !isTemporary(error)
+      ending = endingOf(error)
       throw error
     } finally {
-      intake.leave(slot, served)
+      cancelTimer?.()
+      intake.leave(slot, ending)
     }
+  }
+
+  /**
+   * #limitSlot frees a slot when its call's timeout has passed. An unbatched claim stays open for its caller's wait, too, so the
+   * claims that an outage has swallowed would block all others long after it. Other calls end in time, and need no timer.
+   */
+  #limitSlot(call: Call, slot: Slot, leftMs: number): (() => void) | undefined {
+    const mayOutlastTimeout = call.waitMs || (call.skippedWaitMs && !this.#batcher.active)
+    return mayOutlastTimeout ? timeOut(leftMs, () => this.#intake.free(slot)) : undefined
   }
 
   async #repeat<T>(call: Call, timeoutMs: number): Promise<Reply<T>> {
@@ -208,6 +235,7 @@ export class Transport {
           if (maybeApplied(error) && call.doubt) throw new SyllectaError("outcome_unknown", call.doubt, { cause: error })
           const pauseMs = pauseAfter((failure = error), failures++, count)
           pauseEnds = !call.oneRound ? now() + pauseMs : failures < count ? began : Infinity
+          if (call.endsAtBusy && error.code === "busy") pauseEnds = Infinity
         }
         // An overloaded cluster grants few locks, so none should go to a caller that has left.
         if (failure?.code === "busy" && !open.size) call.unsentSignal?.throwIfAborted()
@@ -350,6 +378,12 @@ export class Transport {
       stopListening()
     }
   }
+}
+
+function endingOf(error: unknown): Ending {
+  if (!(error instanceof SyllectaError)) return "failed"
+  if (hasCode(error.cause, "busy")) return "busy"
+  return error.status !== undefined && !isTemporary(error) ? "served" : "failed"
 }
 
 /** pauseAfter pauses once all servers were asked. The end of an election must not go unnoticed for long. */

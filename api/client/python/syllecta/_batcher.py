@@ -179,7 +179,8 @@ class Batcher:
         if isinstance(problem, Unavailable):
             operation.in_doubt |= problem.code not in NOT_APPLIED
             operation.error, operation.failing_since = problem, min(operation.failing_since, now)
-            if (again := now + wait_of(problem) + backoff(now - operation.failing_since)) < operation.deadline:
+            again = now + wait_of(problem) + backoff(now - operation.failing_since)
+            if again < operation.deadline and not operation.ends_at(problem):
                 self._reactor.call_at(again, functools.partial(self.add, operation))
                 return
         operation.fail(problem)

@@ -175,6 +175,8 @@ class Call:
             in_doubt = attempt.exchange.connected and error.code not in NOT_APPLIED
             for operation in attempt.operations:
                 operation.in_doubt |= in_doubt
+                if operation.ends_at(error) and not (operation.done or self._pending):
+                    operation.fail(own_copy(error))
             if in_doubt and not self._repeatable:
                 error.add_note("the request may have been applied, so it was not repeated")
                 return self._end(attempt.operations, error)

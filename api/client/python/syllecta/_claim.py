@@ -18,7 +18,7 @@ from . import _host, _json
 from ._attempt import Attempt
 from ._call import MIN_BACKOFF_SECONDS
 from ._errors import FingerprintMismatch, InProgress, LockLost, OutcomeUnknown, Reentrant, SyllectaError
-from ._lock import DEFAULT_TTL_SECONDS, MIN_LEASE_SECONDS, STAND_IN_LEASE_SECONDS, Lock, clock_gap, find_own, runs_under_lock
+from ._lock import DEFAULT_TTL_SECONDS, MIN_LEASE_SECONDS, STAND_IN_LEASE_SECONDS, Lock, clock_gap, find_own, held_scope
 from ._operation import Operation
 from ._steps import Steps, run, run_async
 from ._transport import Transport
@@ -204,7 +204,9 @@ class Owner:
         operation, gap = Operation(self._transport, "POST", "/v1/record", fields, hold=hold), clock_gap()
         # Only the first claim needs a slot. A later one may wait for a lock, and would block the holder's nested calls.
         operation.needs_slot = not (self._has_claimed or hold)
-        operation.nested = runs_under_lock()
+        operation.work_scope = held_scope()
+        operation.nested = bool(operation.work_scope)
+        operation.fails_open = self._fails_open
         self._has_claimed = True
         try:
             response, sent = yield from operation.reply()
@@ -226,6 +228,9 @@ class Owner:
             lock._after_release = withdrawal.after_release
             # The grant of a repeated claim has only what is left of the lease.
             lock._whole_lease = max(lock._whole_lease, self._asked_lease)
+        if operation.instead_of_lock:
+            yield from withdrawal.give_back(lock)
+            raise operation.instead_of_lock
         if self._reconciles:
             self.attempt = Attempt(lock, repeated=operation.in_doubt)
         # Nothing may be awaited between the last look at the lease and the work.

@@ -1,51 +1,23 @@
 """How the client finishes started work before it starts more. The clients for Go and TypeScript have the same rule and numbers."""
 
 import functools
-import math
 import time
-from collections import OrderedDict
 from collections.abc import Callable
 
 from ._errors import SyllectaError, Unavailable, is_verdict
+from ._line import Budget, Line
 from ._operation import Operation
+from ._reserve import Reserve
 
 MAX_CLAIMS_UNDER_WAY = 512  # enough for a full batch in flight, and for the next one
 # About four log entries. A save counts as at least MIN_SAVE_BYTES and at most MAX_SAVE_BYTES, so 32 to 1,024 saves are under way.
 MAX_SAVE_BYTES_UNDER_WAY = 1 << 20
 MIN_SAVE_BYTES = 1 << 10
 MAX_SAVE_BYTES = 32 << 10
+RESERVE_CLAIMS = 32
+RESERVE_SAVE_BYTES = 3 * MAX_SAVE_BYTES
+MAX_WAITING_SAVES = MAX_CLAIMS_UNDER_WAY  # from here on, shed claims may add no more; the regular claims can cause as many
 MIN_SHEDDING_TIMEOUT_SECONDS = 15.0  # the default timeout; a shorter one must not make a burst look like lasting overload
-
-
-class _Line:
-    """The state of one kind of operation."""
-
-    def __init__(self, capacity: int) -> None:
-        self.capacity = capacity
-        self.used = 0
-        self.waiting: OrderedDict[Operation, float] = OrderedDict()  # with the time of arrival
-        self.nested: OrderedDict[Operation, float] = OrderedDict()  # the claims of running work go first, and are never shed
-        self.moved_at = -math.inf  # when an operation that this line waits for last succeeded
-
-    def first(self) -> Operation | None:
-        return next(iter(self.nested or self.waiting), None)
-
-    def queue_of(self, operation: Operation) -> OrderedDict[Operation, float]:
-        return self.nested if operation.nested else self.waiting
-
-    def remove(self, operation: Operation) -> None:
-        operation.timer.cancel()
-        operation.waited = time.monotonic() - self.queue_of(operation).pop(operation)
-
-    def check(self, operation: Operation) -> Unavailable | None:
-        """Brings the deadline of a waiting operation up to date. Returns an error if the operation must not be sent any more."""
-        if operation.unwanted and operation.kind == b"claim":
-            return Unavailable("the caller stopped waiting")
-        now = time.monotonic()
-        operation.deadline = max(operation.deadline, self.moved_at + operation.timeout)
-        if now < operation.deadline or operation.extend_after_standstill(now):
-            return None
-        return Unavailable("cannot get a response from the cluster: timed out behind earlier requests, none of which succeeded")
 
 
 class Intake:
@@ -55,70 +27,132 @@ class Intake:
     would deadlock. The wait does not count toward an operation's timeout while those ahead of it succeed, so a burst can outlast
     the timeout.
 
+    Two rules protect the operations that the cluster would serve at once. A scope with only a few of them uses a small reserve of
+    slots, so it does not wait for other scopes. And a shed claim is still sent if its caller would run the work anyway: see _give_up.
+
     An intake belongs to one reactor, and runs in its thread. So it needs no mutex, and a forked process begins with free slots.
     """
 
     def __init__(self, send: Callable[[Operation], None]) -> None:
         self._send = send
-        self._claims = _Line(MAX_CLAIMS_UNDER_WAY)
-        self._saves = _Line(MAX_SAVE_BYTES_UNDER_WAY)
+        self._claims = Line(MAX_CLAIMS_UNDER_WAY, RESERVE_CLAIMS)
+        self._saves = Line(MAX_SAVE_BYTES_UNDER_WAY, RESERVE_SAVE_BYTES)
+        # This line moves whenever an operation of any line ends with the cluster's decision or with its busy.
+        self._last_chances = Line(MAX_CLAIMS_UNDER_WAY, reserve=0)
+        self._reserve = Reserve()
         self._peak = 0  # the most claims that have waited since their line was last empty
         self._shedding = False  # lasting overload has been seen since the line of claims was last empty
 
+    @property
+    def _responded_at(self) -> float:
+        return self._last_chances.moved_at
+
     def enter(self, operation: Operation) -> bool:
         """Returns True if the operation has got its slot. Otherwise the intake later passes it to send, or fails it."""
-        line = self._saves if operation.kind == b"save" else self._claims
+        if operation.kind != b"save":
+            return self._enter(self._claims, operation)
+        operation.weight = min(max(len(operation.body), MIN_SAVE_BYTES), MAX_SAVE_BYTES)
+        operation.work_scope = operation.scope
+        return self._enter(self._saves, operation)
+
+    def _enter(self, line: Line, operation: Operation) -> bool:
         if not line.first() and self._is_open(line):
-            self._give_slot(line, operation)
+            self._give_slot(line, line.regular, operation)
             return True
+        if self._reserve.admits(line, operation):
+            self._give_slot(line, line.reserve, operation)
+            return True
+
+        shedding_timeout = max(operation.timeout, MIN_SHEDDING_TIMEOUT_SECONDS)
         if line is self._claims and not operation.nested:
-            self._shed_claims(max(operation.timeout, MIN_SHEDDING_TIMEOUT_SECONDS))
-        line.queue_of(operation)[operation] = time.monotonic()
+            self._shed_claims(shedding_timeout)
+        if line is self._last_chances:
+            self._shed_older_than(line, shedding_timeout)
+        line.add(operation)
+        self._reserve.unfinished.add(operation.work_scope, 1)
         self._watch(line, operation)
         return False
 
-    def _is_open(self, line: _Line) -> bool:
+    def _is_open(self, line: Line) -> bool:
         behind_saves = line is self._claims and bool(self._saves.waiting)
-        return line.used < line.capacity and not behind_saves
+        return line.regular.free > 0 and not behind_saves
 
-    def _give_slot(self, line: _Line, operation: Operation) -> None:
-        weight = 1 if line is self._claims else min(max(len(operation.body), MIN_SAVE_BYTES), MAX_SAVE_BYTES)
-        line.used += weight
+    def _give_slot(self, line: Line, budget: Budget, operation: Operation) -> None:
+        budget.free -= operation.weight
+        self._reserve.under_way.add(operation.scope, 1)
         operation.needs_slot = False
-        operation.free_slot = functools.partial(self._leave, line, weight)
+        operation.free_slot = functools.partial(self._leave, line, budget)
 
-    def _leave(self, line: _Line, weight: int, error: Exception | None) -> None:
-        line.used -= weight
-        if not (self._claims.first() or self._saves.first()):
+    def _leave(self, line: Line, budget: Budget, operation: Operation) -> None:
+        budget.free += operation.weight
+        self._reserve.under_way.add(operation.scope, -1)
+        error = operation.error
+        served = error is None or isinstance(error, SyllectaError) and is_verdict(error)
+        busy = isinstance(error, Unavailable) and error.code == "busy"
+        if served or busy:
+            self._last_chances.moved_at = time.monotonic()
+            self._reserve.is_open = True
+        if not (self._claims.first() or self._saves.waiting or self._last_chances.first()):
             return
-        if isinstance(error, Unavailable) and error.code == "busy":
+
+        # Shed claims do not wait for the saves, whose line would otherwise grow for as long as the overload lasts.
+        if len(self._saves.waiting) >= MAX_WAITING_SAVES:
+            operation.instead_of_lock = operation.shed
+        # Only these operations are ahead of the waiting ones. The success of others must not keep a stuck line from timing out.
+        was_in_line = budget in (self._claims.regular, self._saves.regular)
+        if was_in_line and busy:
             self._shedding = True  # the overload has outlasted all retries
-        if error is None or isinstance(error, SyllectaError) and is_verdict(error):
-            line.moved_at = time.monotonic()
-            self._claims.moved_at = line.moved_at
+        if was_in_line and served:
+            line.moved_at = self._responded_at
+            self._claims.moved_at = self._responded_at
         self._advance()
 
     def _advance(self) -> None:
         """Gives the free slots to the waiting operations."""
-        for line in self._saves, self._claims:
+        for line in self._saves, self._claims, self._last_chances:
             while self._is_open(line) and (operation := line.first()):
-                line.remove(operation)
-                if error := line.check(operation):
-                    operation.fail(error)
-                else:
-                    self._give_slot(line, operation)
-                    self._send(operation)
+                self._admit(line, line.regular, operation)
+            while line.by_scope and (operation := self._reserve.next_in(line)):
+                self._admit(line, line.reserve, operation)
         if not self._claims.waiting:
             self._shedding = False
             self._peak = 0
 
-    def _watch(self, line: _Line, operation: Operation) -> None:
+    def _admit(self, line: Line, budget: Budget, operation: Operation) -> None:
+        if error := line.check(operation):
+            self._give_up(line, operation, error)
+        else:
+            self._remove(line, operation)
+            self._give_slot(line, budget, operation)
+            self._send(operation)
+
+    def _remove(self, line: Line, operation: Operation) -> None:
+        line.remove(operation)
+        self._reserve.unfinished.add(operation.work_scope, -1)
+
+    def _give_up(self, line: Line, operation: Operation, error: Unavailable) -> None:
+        """Fails a waiting operation, unless it is a claim whose caller would then run the work unprotected.
+
+        Only the cluster knows whether that work has run before, so such a claim gets a last chance. Its timeout counts from the
+        cluster's last response, so the caller loses no time while the cluster is down.
+        """
+        self._remove(line, operation)
+        deadline = self._responded_at + operation.timeout
+        would_run = not operation.unwanted and operation.fails_open is not None and operation.fails_open(error)
+        if line is self._claims and would_run and time.monotonic() < deadline:
+            operation.shed = error
+            operation.deadline = deadline
+            if self._enter(self._last_chances, operation):
+                self._send(operation)
+        else:
+            operation.fail(error)
+
+    def _watch(self, line: Line, operation: Operation) -> None:
         operation.timer = operation.reactor.call_at(operation.deadline, functools.partial(self._on_deadline, line, operation))
 
-    def _on_deadline(self, line: _Line, operation: Operation) -> None:
+    def _on_deadline(self, line: Line, operation: Operation) -> None:
         if error := line.check(operation):
-            line.remove(operation)
-            operation.fail(error)
+            self._give_up(line, operation, error)
             self._advance()
         else:
             self._watch(line, operation)
@@ -130,16 +164,14 @@ class Intake:
         """
         grows = len(self._claims.waiting) > self._peak
         self._peak = max(self._peak, len(self._claims.waiting))
-        if not grows and not self._shedding:
-            return
-        while self._claims.waiting:
-            oldest, arrived_at = next(iter(self._claims.waiting.items()))
-            limit = timeout / 3 if self._shedding else 2 * timeout
-            if time.monotonic() - arrived_at <= limit:
-                return
+        if grows and self._claims.longest_wait() > 2 * timeout:
             self._shedding = True
-            self._claims.remove(oldest)
-            oldest.fail(_busy())
+        if self._shedding:
+            self._shed_older_than(self._claims, timeout / 3)
+
+    def _shed_older_than(self, line: Line, limit: float) -> None:
+        while line.longest_wait() > limit:
+            self._give_up(line, next(iter(line.waiting)), _busy())
 
 
 def _busy() -> Unavailable:

@@ -60,10 +60,10 @@ def current_lock() -> "Lock":
         raise LookupError("current_lock works only under once, once_task, or in a request that the middleware protects") from None
 
 
-def runs_under_lock() -> bool:
-    """Reports whether the calling code belongs to work that holds a lock. The context also keeps locks that have ended."""
-    running = (own for own in _own.get() if not own.lock._stopped)
-    return any(own.inherited or own.lock._runner is _runner() for own in running)
+def held_scope() -> str:
+    """Returns the scope of the innermost lock under which the calling code runs, or "". The context also keeps locks that have ended."""
+    running = (own for own in reversed(_own.get()) if not own.lock._stopped)
+    return next((own.lock.scope for own in running if own.inherited or own.lock._runner is _runner()), "")
 
 
 def find_own(transport: Transport, scope: str, key: str) -> Own | None:

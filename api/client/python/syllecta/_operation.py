@@ -8,6 +8,7 @@ from typing import Any, Protocol
 from urllib.parse import urlencode
 
 from . import _json
+from ._errors import SyllectaError
 from ._reactor import Timer, reactor
 from ._steps import Step, Steps
 
@@ -41,8 +42,13 @@ class Operation(Step):
     in_doubt = False  # an attempt has no response that tells whether it was applied, or still will be
     failing_since = math.inf
     needs_slot = False  # it must pass the intake before it is sent
+    weight = 1  # of its slot
     nested = False  # it is a claim of work that runs under another lock
-    free_slot: Callable[[Exception | None], None] | None = None  # is set while it has a slot
+    work_scope = ""  # for a save or a nested claim, the scope of the started work that needs it
+    fails_open: Callable[[SyllectaError], bool] | None = None  # says after which errors the caller does the work without a lock
+    shed: SyllectaError | None = None  # for a claim's last chance, the error with which the intake has given up on the claim
+    instead_of_lock: SyllectaError | None = None  # if this is set, the caller must give back a lock, and raise this error
+    free_slot: Callable[["Operation"], None] | None = None  # is set while it has a slot
     waited = 0.0  # for its slot, in seconds
     _standstills = 0
 
@@ -52,6 +58,7 @@ class Operation(Step):
         self.reactor, self.transport, self.method = reactor(), transport, method
         self.path, self.body = (path + "?" + urlencode(fields), b"") if method == "GET" else (path, _json.join(fields))
         self.kind = _KINDS.get((method, path), b"")
+        self.scope = str(fields.get("scope", ""))
         # Repeated, these would hit the lock or the result of a caller that came in between.
         self.repeatable = method != "DELETE" and (method != "PUT" or "token" in fields)
         self.alone = bool(hold) or not (self.kind and self.repeatable) or len(self.body) > MAX_BATCHED_BYTES
@@ -67,6 +74,10 @@ class Operation(Step):
         self.deadline, self._standstills = now + self.timeout, self._standstills + 1
         return True
 
+    def ends_at(self, error: SyllectaError) -> bool:
+        """An overloaded cluster still returns saved results. So busy tells a shed claim that there is none, and needs no retry."""
+        return self.shed is not None and error.code == "busy"
+
     def reply(self) -> Steps[Reply]:
         yield self
         if self.error:
@@ -79,7 +90,7 @@ class Operation(Step):
     def end(self) -> None:
         if free_slot := self.free_slot:
             self.free_slot = None
-            free_slot(self.error)
+            free_slot(self)
         super().end()
 
     def succeed(self, fields: dict[str, Any], sent: float) -> None:

@@ -1,0 +1,61 @@
+package client
+
+import "container/list"
+
+// The intake's reserve lets a scope have a few calls under way while other scopes use all regular slots.
+const (
+	reserveClaims    = 32
+	reserveSaveBytes = 3 * maxSaveBytes
+	// fewCalls is below the 32 large saves that fill the regular slots, so a scope that fills them gets no further ones.
+	fewCalls = 16
+	// maxScopes limits the work that the reserve starts in a burst with a new scope for each job, and the cost of choosing a
+	// scope.
+	maxScopes = 256
+)
+
+// scopeCounts omits the scopes whose count is 0.
+type scopeCounts map[string]int
+
+func (counts scopeCounts) add(scope string, n int) {
+	if scope == "" {
+		return
+	}
+	if sum := counts[scope] + n; sum > 0 {
+		counts[scope] = sum
+	} else {
+		delete(counts, scope)
+	}
+}
+
+// mayUseReserve reports whether the reserve has a slot for a call. The caller holds in.mu.
+func (in *intake) mayUseReserve(s *slot) bool {
+	switch {
+	case in.respondedAt.IsZero(): // nothing suggests yet that the cluster would serve further calls
+		return false
+	case 2*s.weight > s.line.reserve.free(): // large saves that are stuck must leave slots for small ones
+		return false
+	case in.underWay[s.scope] >= fewCalls, len(in.unfinished) > maxScopes:
+		return false
+	default: // each scope finishes its started work before it starts more
+		return s.workScope == s.scope || in.unfinished[s.scope] == 0
+	}
+}
+
+// nextForReserve returns the waiter that gets a slot of the reserve, or nil. The scope with the fewest waiters goes first. The
+// caller holds in.mu.
+func (in *intake) nextForReserve(l *line) *waiter {
+	if len(l.byScope) > maxScopes {
+		return nil
+	}
+	var shortest *list.List
+	for _, queue := range l.byScope {
+		isShorter := shortest == nil || queue.Len() < shortest.Len()
+		if isShorter && in.mayUseReserve(&front(queue).slot) {
+			shortest = queue
+		}
+	}
+	if shortest == nil {
+		return nil
+	}
+	return front(shortest)
+}

@@ -1,0 +1,44 @@
+// The intake's reserve lets a scope have a few calls under way while other scopes use all regular slots.
+import type { Line, Slot, Waiter, Waiters } from "./line.js"
+
+/** This is below the 32 large saves that fill the regular slots, so a scope that fills them gets no further ones. */
+const fewCalls = 16
+/** Limits the work that the reserve starts in a burst with a new scope for each job, and the cost of choosing a scope. */
+const maxScopes = 256
+
+/** ScopeCounts omits the scopes whose count is 0. */
+class ScopeCounts extends Map<string, number> {
+  add(scope: string | undefined, count: number): void {
+    if (!scope) return
+    const sum = (this.get(scope) ?? 0) + count
+    if (sum > 0) this.set(scope, sum)
+    else this.delete(scope)
+  }
+}
+
+/** Reserve decides which calls may use the reserved slots of their line. */
+export class Reserve {
+  readonly underWay = new ScopeCounts()
+  /** The waiters, by Slot.workScope. */
+  readonly unfinished = new ScopeCounts()
+  /** Is false until the cluster's first response, because nothing suggests yet that it would serve further calls. */
+  isOpen = false
+
+  admits({ line, weight, scope, workScope }: Slot): boolean {
+    if (!this.isOpen || this.unfinished.size > maxScopes) return false
+    if (2 * weight > line.reserve.free) return false // large saves that are stuck must leave slots for small ones
+    if ((this.underWay.get(scope) ?? 0) >= fewCalls) return false
+    return workScope === scope || !this.unfinished.has(scope) // each scope finishes its started work before it starts more
+  }
+
+  /** next returns the waiter that gets a slot, if any. The scope with the fewest waiters goes first. */
+  next({ byScope }: Line): Waiter | undefined {
+    if (byScope.size === 0 || byScope.size > maxScopes) return undefined
+    let shortest: Waiters | undefined
+    for (const queue of byScope.values()) {
+      const isShorter = !shortest || queue.size < shortest.size
+      if (isShorter && this.admits(queue.first!.slot)) shortest = queue
+    }
+    return shortest?.first
+  }
+}
