@@ -288,8 +288,8 @@ class Overload(unittest.IsolatedAsyncioTestCase):
         record = {"status": 200, "headers": {}, "body": "done", "expiresAt": "2100-01-01T00:00:00Z"}
         self.log.script = lambda kind, fields: {"cached": True, "record": record} if fields["key"].endswith(":old") else BUSY
         for second in range(18):
-            self.start(CROWD if second in (0, 7) else 100)
-            if second == 8:
+            self.start(2 * CROWD if second == 0 else 100)
+            if second == 3:
                 replay = asyncio.create_task(self.runs_failing_open("old"))
                 new = asyncio.create_task(self.runs_failing_open("new"))
             await self.turn(asyncio.sleep(1))
