@@ -77,8 +77,10 @@ func (v *visit) stuckLinks(of types.EventFilter, stuck *types.StuckEvents) []cho
 
 // StuckText describes the destination's events that keep failing, or returns "".
 func (s *openSource) StuckText() string {
-	if s.Delivery.Stuck == nil {
+	stuck := s.Delivery.Stuck
+	if stuck == nil {
 		return ""
 	}
-	return stucktext.Describe(s.Delivery.Stuck)
+	last := stuck.LastFailure
+	return stucktext.Describe(stuck.Count, stuck.Type, stuck.OtherTypes, last.Error, last.StatusCode)
 }

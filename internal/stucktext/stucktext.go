@@ -7,7 +7,6 @@ import (
 	"regexp"
 	"strconv"
 
-	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/internal/words"
 )
 
@@ -15,32 +14,33 @@ import (
 var plainType = regexp.MustCompile(`^\w[\w.:/-]*$`)
 
 // Describe returns a text such as "2 events of type order.paid that keep failing: the last response had status 500".
-func Describe(s *types.StuckEvents) string {
-	kind := s.Type
+// otherTypes says that only some of the events have eventType. lastStatus is shown if lastError is "".
+func Describe(count int64, eventType string, otherTypes bool, lastError string, lastStatus int) string {
+	kind := eventType
 	if !plainType.MatchString(kind) {
 		kind = strconv.Quote(kind)
 	}
-	text := words.Count(s.Count, "event", "events")
+	text := words.Count(count, "event", "events")
 	switch {
-	case s.Type == "":
-	case s.OtherTypes:
+	case eventType == "":
+	case otherTypes:
 		text += " of " + kind + " and other types"
 	default:
 		text += " of type " + kind
 	}
-	why := cmp.Or(s.LastFailure.Error, fmt.Sprint("the last response had status ", s.LastFailure.StatusCode))
-	return text + words.Form(s.Count, " that keeps failing: ", " that keep failing: ") + why
+	why := cmp.Or(lastError, fmt.Sprint("the last response had status ", lastStatus))
+	return text + words.Form(count, " that keeps failing: ", " that keep failing: ") + why
 }
 
 // Filter returns flags of `events list` that select all the stuck events, and as few other queued events as possible. The
 // destination may be "".
-func Filter(provider, source, destination string, s *types.StuckEvents) string {
+func Filter(provider, source, destination, eventType string, otherTypes bool) string {
 	flags := "--status queued --provider " + provider + " --source " + source
 	if destination != "" {
 		flags += " --destination " + destination
 	}
-	if !s.OtherTypes && plainType.MatchString(s.Type) {
-		flags += " --type " + s.Type
+	if !otherTypes && plainType.MatchString(eventType) {
+		flags += " --type " + eventType
 	}
 	return flags
 }

@@ -18,11 +18,11 @@ func TestTexts(t *testing.T) {
 		{types.StuckEvents{Count: 1, Type: "a\n$(b)"}, `1 event of type "a\n$(b)" that keeps failing`, ""},
 		{types.StuckEvents{Count: 1, Type: "--json"}, `1 event of type "--json" that keeps failing`, ""},
 	} {
-		c.stuck.LastFailure.Error = "no response in time"
-		if got, want := Describe(&c.stuck), c.text+": no response in time"; got != want {
+		text := Describe(c.stuck.Count, c.stuck.Type, c.stuck.OtherTypes, "no response in time", 0)
+		if got, want := text, c.text+": no response in time"; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
-		if got, want := Filter("generic", "shop", "erp", &c.stuck), flags+c.typeFlag; got != want {
+		if got, want := Filter("generic", "shop", "erp", c.stuck.Type, c.stuck.OtherTypes), flags+c.typeFlag; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

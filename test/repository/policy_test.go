@@ -28,7 +28,7 @@ var allowedImports = map[string][]string{
 	"internal/inprocess":           {},
 	"internal/input":               {},
 	"internal/fields":              {},
-	"internal/stucktext":           {"api/types"},
+	"internal/stucktext":           {},
 	"internal/words":               {},
 	"internal/secretfile":          {},
 	"internal/supervisor":          {},
@@ -201,6 +201,23 @@ func TestImportsPointOneWay(t *testing.T) {
 		for _, imported := range p.Imports {
 			if other, ours := strings.CutPrefix(imported, module); ours && !slices.Contains(commonImports, other) && !slices.Contains(allowed, other) {
 				t.Errorf("%s must not import %s", name, other)
+			}
+		}
+	}
+}
+
+// TestInternalImportsNoOtherFolder holds whatever allowedImports says: every folder uses internal, so an import in the other
+// direction would point upward. Test files are exempt, because Imports leaves them out.
+func TestInternalImportsNoOtherFolder(t *testing.T) {
+	t.Parallel()
+	const internal = module + "internal/"
+	for _, p := range listPackages(t) {
+		if !strings.HasPrefix(p.ImportPath, internal) {
+			continue
+		}
+		for _, imported := range p.Imports {
+			if strings.HasPrefix(imported, module) && !strings.HasPrefix(imported, internal) {
+				t.Errorf("%s must not import %s; pass it plain values instead", p.ImportPath, imported)
 			}
 		}
 	}

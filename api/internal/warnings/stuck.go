@@ -17,10 +17,12 @@ func (v *tenantView) eventsStuck() (found []types.Warning) {
 		if _, fails := v.failureIn(s, &d); fails || stuck == nil {
 			continue
 		}
-		w := v.ofDestination(s, stuck.Since, stuck.Count, "has "+stucktext.Describe(stuck))
+		last := stuck.LastFailure
+		text := stucktext.Describe(stuck.Count, stuck.Type, stuck.OtherTypes, last.Error, last.StatusCode)
+		w := v.ofDestination(s, stuck.Since, stuck.Count, "has "+text)
 		w.Stuck = stuck
 		w.Action = v.command("events show "+stuck.EventID) + "\n" +
-			v.command("events list "+stucktext.Filter(s.Provider, s.Name, w.Destination, stuck))
+			v.command("events list "+stucktext.Filter(s.Provider, s.Name, w.Destination, stuck.Type, stuck.OtherTypes))
 		found = append(found, w)
 	}
 	return found

@@ -283,7 +283,7 @@ func stuckLines(f *cli.TenantFlags, x *types.Source) (lines [][2]string) {
 		if name != "" {
 			label += " at " + name
 		}
-		list := f.WithTenant("events list " + stucktext.Filter(x.Provider, x.Name, name, stuck))
+		list := f.WithTenant("events list " + stucktext.Filter(x.Provider, x.Name, name, stuck.Type, stuck.OtherTypes))
 		lines = slices.Concat(lines, stuckSummary(f, label, stuck), [][2]string{{"", list}})
 	}
 	return lines
@@ -294,7 +294,9 @@ func stuckSummary(f *cli.TenantFlags, label string, stuck *types.StuckEvents) []
 	if stuck == nil {
 		return nil
 	}
-	return [][2]string{{label, stucktext.Describe(stuck)}, {"", f.WithTenant("events show " + stuck.EventID)}}
+	last := stuck.LastFailure
+	text := stucktext.Describe(stuck.Count, stuck.Type, stuck.OtherTypes, last.Error, last.StatusCode)
+	return [][2]string{{label, text}, {"", f.WithTenant("events show " + stuck.EventID)}}
 }
 
 // roomLines returns table rows for the API's field room: how many more undelivered events and bytes fit, and how long that
