@@ -163,6 +163,9 @@ nav:
   - Contributing:
       - How to contribute: CONTRIBUTING.md
       - Architecture: ARCHITECTURE.md
+      - Map of the code: internals/packages.md
+      - Glossary: internals/glossary.md
+      - How a node keeps its state: internals/state.md
       - Client internals: internals/clients.md
       - Webhook internals: internals/webhooks.md
       - Deletions, scrubs and backups: internals/storage.md
