@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestMembers(t *testing.T) {
@@ -170,27 +171,67 @@ func TestLeaderThatRemovesItselfBehindAForwarder(t *testing.T) {
 	}
 }
 
-// TestRefusals wants each reason to be a code, with the cluster's own words.
+// TestRefusals checks that each reason reaches the caller as a code, with the cluster's own words. apitest.Call also checks that
+// openapi.json lists the code for the route.
 func TestRefusals(t *testing.T) {
 	t.Parallel()
-	for reason, status := range map[cluster.Reason]int{
-		cluster.ReasonUnknownNode: 404, cluster.ReasonRemovedNode: 409, cluster.ReasonDifferentDisk: 409,
-		cluster.ReasonOtherCluster: 409, cluster.ReasonUnreachable: 409, cluster.ReasonNotCaughtUp: 409,
-		cluster.ReasonNoVote: 409, cluster.ReasonQuorumAtRisk: 409, cluster.ReasonChangePending: 409,
-		cluster.ReasonTooManyMembers: 409, cluster.ReasonBadSnapshot: 422, cluster.ReasonNewerSnapshot: 422,
-		cluster.ReasonDeliveriesHeld: 409, cluster.ReasonUpgradePending: 409,
+	type call struct{ method, target, body string }
+	add := call{"POST", "/v1/admin/nodes", `{"raftAddr":"h:1"}`}
+	remove := call{"DELETE", "/v1/admin/nodes/n3", ""}
+	transfer := call{"POST", apitest.LeaderPath, `{"nodeId":"n3"}`}
+	release := call{"POST", "/v1/admin/deliveries/release", ""}
+	restore := call{"POST", "/v1/admin/snapshot", "x"}
+	for reason, c := range map[cluster.Reason]struct {
+		call
+		status int
+	}{
+		cluster.ReasonUnknownNode:    {remove, 404},
+		cluster.ReasonRemovedNode:    {remove, 409},
+		cluster.ReasonQuorumAtRisk:   {remove, 409},
+		cluster.ReasonChangePending:  {remove, 409},
+		cluster.ReasonUpgradePending: {remove, 409},
+		cluster.ReasonDifferentDisk:  {add, 409},
+		cluster.ReasonOtherCluster:   {add, 409},
+		cluster.ReasonUnreachable:    {add, 409},
+		cluster.ReasonTooManyMembers: {add, 409},
+		cluster.ReasonOldRelease:     {add, 409},
+		cluster.ReasonNotCaughtUp:    {transfer, 409},
+		cluster.ReasonNoVote:         {transfer, 409},
+		cluster.ReasonDeliveriesHeld: {release, 409},
+		cluster.ReasonBadSnapshot:    {restore, 422},
+		cluster.ReasonNewerSnapshot:  {restore, 422},
 	} {
-		kind := problem.OfRefusal(&cluster.Refusal{Reason: reason}).Kind
-		if kind.Code != string(reason) || kind.Status != status || !slices.Contains(problem.Kinds, kind) {
-			t.Errorf("%s: %+v", reason, kind)
-			continue
+		t.Run(string(reason), func(t *testing.T) {
+			kind := problem.OfRefusal(&cluster.Refusal{Reason: reason}).Kind
+			assert.Equal(t, "code", kind.Code, string(reason))
+			assert.Equal(t, "status", kind.Status, c.status)
+
+			n, _ := fakenode.New(t, "n1")
+			n.Failure = []error{fmt.Errorf("wrapped: %w", &cluster.Refusal{Reason: reason, Detail: "n3 will not do"})}
+			w := apitest.Call(t, apitest.NewServer(t, n, nil), c.method, c.target, c.body, apitest.AsAdmin)
+			assert.Contains(t, "response", apitest.WantProblem(t, w, kind), `"detail":"n3 will not do"`)
+		})
+	}
+}
+
+func TestRefusalsOfOneOperationAreListedOnlyThere(t *testing.T) {
+	t.Parallel()
+	routesOf := map[string][]string{}
+	for _, route := range apitest.NewServer(t, nil, nil).Routes() {
+		_, _, kinds := route.Endpoint.Description()
+		for _, kind := range kinds {
+			routesOf[kind.Code] = append(routesOf[kind.Code], route.Method+" "+route.Path)
 		}
-		n, _ := fakenode.New(t, "n1")
-		n.Failure = []error{fmt.Errorf("wrapped: %w", &cluster.Refusal{Reason: reason, Detail: "n3 will not do"})}
-		doc := apitest.WantProblem(t, apitest.Call(t, apitest.NewServer(t, n, nil), "DELETE", "/v1/admin/nodes/n3", "", apitest.AsAdmin), kind)
-		if !strings.Contains(doc, `"detail":"n3 will not do"`) {
-			t.Error(doc)
-		}
+	}
+	for code, want := range map[string]string{
+		"bad_snapshot":    "POST /v1/admin/snapshot",
+		"newer_snapshot":  "POST /v1/admin/snapshot",
+		"deliveries_held": "POST /v1/admin/deliveries/release",
+		"no_vote":         "POST /v1/admin/leader",
+		"old_release":     "POST /v1/admin/nodes",
+		"quorum_at_risk":  "DELETE /v1/admin/nodes/:node",
+	} {
+		assert.Equal(t, "routes with "+code, strings.Join(routesOf[code], ", "), want)
 	}
 }
 

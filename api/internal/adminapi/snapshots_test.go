@@ -98,7 +98,8 @@ func TestRestoreRefusals(t *testing.T) {
 	n, _ := fakenode.New(t, "n1")
 	s := apitest.NewServer(t, n, nil)
 	long := strings.Repeat("because ", 60)
-	for _, kind := range problem.RefusalKinds {
+	for _, code := range []string{"other_cluster", "change_pending", "bad_snapshot", "newer_snapshot"} {
+		kind := problem.KindOf(code)
 		n.Failure = []error{&cluster.Refusal{Reason: cluster.Reason(kind.Code), Detail: long}}
 		body := apitest.WantProblem(t, apitest.Call(t, s, "POST", "/v1/admin/snapshot", "x", apitest.AsAdmin), kind)
 		if !strings.Contains(body, long) {

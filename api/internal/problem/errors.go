@@ -100,9 +100,9 @@ var (
 		"Event backlog is full", RetrySafe, time.Minute}
 )
 
-// RefusalKinds are the problems with which the cluster can refuse an operator's request about nodes, backups or deliveries.
+// refusalKinds are the problems with which the cluster can refuse an operator's request about nodes, backups or deliveries.
 // Their codes are the Reason constants of package cluster.
-var RefusalKinds = []*Kind{
+var refusalKinds = []*Kind{
 	{string(cluster.ReasonUnknownNode), http.StatusNotFound, "Node not found", RetryNever, 0},
 	{string(cluster.ReasonRemovedNode), http.StatusConflict, "Node id was removed from the cluster", RetryNever, 0},
 	{string(cluster.ReasonDifferentDisk), http.StatusConflict, "Node id belongs to a different data directory", RetryNever, 0},
@@ -126,7 +126,7 @@ var Kinds = slices.Concat([]*Kind{
 	Conflict, LimitReached, UpgradePending, BodyTooLarge, UnsupportedMediaType, FingerprintMismatch, HeadersTooLarge,
 	UsageLimitExceeded, RateLimited, Internal, NoLeader, Busy, RedirectExpired, NoKEK, SourceNotReady, VerifierUnavailable,
 	OutcomeUnknown, StorageFull, EventsFull,
-}, RefusalKinds)
+}, refusalKinds)
 
 // InvalidSignature401 shares its code with InvalidSignature, and so is not among Kinds.
 var InvalidSignature401 = InvalidSignature.withStatus(http.StatusUnauthorized)
