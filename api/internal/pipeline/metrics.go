@@ -27,7 +27,7 @@ func newMetrics(r prometheus.Registerer) (*metrics, error) {
 	m := &metrics{
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "syllecta_http_requests_total",
-			Help: "Requests served. The code label is the outcome, such as locked, or the error code. It is not the HTTP status.",
+			Help: "Requests served. The code label is the outcome, such as granted, or the error code. It is not the HTTP status.",
 		}, []string{"route", "method", "code"}),
 		seconds: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name:    "syllecta_http_request_seconds",

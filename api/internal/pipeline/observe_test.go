@@ -38,7 +38,7 @@ func TestMetrics(t *testing.T) {
 		t.Errorf("lint: %v, %v", problems, err)
 	}
 	want := `
-# HELP syllecta_http_requests_total Requests served. The code label is the outcome, such as locked, or the error code. It is not the HTTP status.
+# HELP syllecta_http_requests_total Requests served. The code label is the outcome, such as granted, or the error code. It is not the HTTP status.
 # TYPE syllecta_http_requests_total counter
 syllecta_http_requests_total{code="done",method="acquire",route="lock-listener"} 0
 syllecta_http_requests_total{code="granted",method="POST",route="/v1/record"} 1
