@@ -8,7 +8,7 @@
 # The Debian package is built on this host, which needs Go 1.26, and installed on the machines. It, the certificates and
 # the admin token are kept beside Vagrant's own files, in .vagrant/syllecta.
 #
-# The default boxes come from HashiCorp's registry, which was announced to close on 2026-12-31. To use another Debian box, set
+# If the default box cannot be downloaded, use another Debian 12 box: set
 # DEBIAN_BOX to its name, or DEBIAN_BOX_URL to its URL. See docs/tasks/install.md.
 
 require "digest"
