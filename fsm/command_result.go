@@ -5,7 +5,8 @@ package fsm
 type Outcome uint8
 
 // NotProposed is the outcome of a call that the leader left out of its batch, because of overload or for lack of space. The
-// call never reached the log. It is the zero value, so a Result has this outcome until it is filled in.
+// call never reached the log. It is the zero value, so a Result has this outcome until it is filled in. Within
+// this package, the checks that return an Outcome use the same value to say that they reject nothing.
 const NotProposed Outcome = 0
 
 const (

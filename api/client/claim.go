@@ -127,8 +127,8 @@ func AtMostOnce() ClaimOption { return func(r *claimRequest) { r.atMostOnce = tr
 // function `proceeds` returns true for those errors. After such an error, the client leaves in place any lock that the
 // failed claim may have got. Releasing that lock would tell the next caller that nothing was done.
 //
-// An overloaded client rejects other claims without sending them. With this option it still asks the cluster, so that
-// completed work does not run again.
+// An overloaded client rejects other claims without sending them. With this option it first asks the cluster for a saved
+// result. If it gets a lock instead, but cannot take on more work, it gives that lock back, as if the claim had not been sent.
 func FailOpen(proceeds func(error) bool) ClaimOption {
 	return func(r *claimRequest) {
 		r.failsOpen = nil
@@ -212,10 +212,7 @@ func (r *claimRequest) failsOpenAfter(err error) bool {
 // wait, except with AtMostOnce.
 func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
 	// Only the first round needs a slot. A later one may wait for a lock, and would block the holder's nested calls.
-	first, err := c.intake.enterClaim(ctx, r.Scope, c.retryTime())
-	if ctx.Err() == nil && r.failsOpenAfter(err) {
-		first, err = c.intake.enterLastChance(ctx, r.Scope, err, c.retryTime())
-	}
+	first, err := c.intake.enterClaim(ctx, r, c.retryTime())
 	if err != nil {
 		return Claim{}, err
 	}
@@ -226,7 +223,7 @@ func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
 	sent := began
 	for interval := time.Duration(0); ; interval = nextPollInterval(interval) {
 		claim, err := c.askInSlot(ctx, r, sent, first)
-		if first.shed != nil && claim.Lock != nil && c.intake.savesPileUp() {
+		if first.shed != nil && claim.Lock != nil && c.intake.startedWorkWaits() {
 			claim.Lock.startGiveBack(ctx)
 			return Claim{}, first.shed
 		}

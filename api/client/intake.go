@@ -19,8 +19,6 @@ const (
 	maxSaveBytesUnderWay = 1 << 20
 	minSaveBytes         = 1 << 10
 	maxSaveBytes         = 32 << 10
-	// maxWaitingSaves is the backlog of saves from which shed claims may add no more. The regular claims can cause as many.
-	maxWaitingSaves = maxClaimsUnderWay
 )
 
 // intake makes the client finish started work before it starts more. It limits the claims and the saves that are under way,
@@ -32,7 +30,7 @@ const (
 //
 // Two rules protect the calls that the cluster would serve at once. A scope with only a few calls uses a small reserve of slots,
 // so it does not wait for other scopes. And a shed claim is still sent if its caller would run the work anyway: see
-// enterLastChance.
+// enterClaim.
 //
 // mu guards all fields.
 type intake struct {
@@ -41,7 +39,8 @@ type intake struct {
 	lastChances   line // has no reserve, and uses respondedAt instead of movedAt
 	underWay      scopeCounts
 	unfinished    scopeCounts // the waiters, by slot.workScope
-	respondedAt   time.Time   // when a call last ended with the cluster's decision or with its `busy`
+	respondedAt   time.Time   // when the cluster last decided a call, or rejected an attempt with `busy`
+	reserveIsOpen bool        // some call has ended with such a response
 	peak          int         // the most claims that have waited since their line was last empty
 	shedding      bool        // lasting overload has been seen since the line of claims was last empty
 }
@@ -60,21 +59,25 @@ func newIntake() *intake {
 }
 
 // enterClaim waits for a claim's slot. After an error, the claim must not be sent.
-func (in *intake) enterClaim(ctx context.Context, scope string, timeout time.Duration) (slot, error) {
-	outerScope, nested := ctx.Value(underLock{}).(string)
-	return in.enter(ctx, slot{line: &in.claims, weight: 1, scope: scope, workScope: outerScope, nested: nested}, timeout)
-}
-
-// enterLastChance waits for a slot for a claim whose caller would run the work unprotected, because enterClaim has returned the
-// error shed. Only the cluster knows whether that work has run before.
 //
-// The timeout counts from the cluster's last response, so the caller loses no time while the cluster is down.
-func (in *intake) enterLastChance(ctx context.Context, scope string, shed error, timeout time.Duration) (slot, error) {
-	s, err := in.enter(ctx, slot{line: &in.lastChances, weight: 1, scope: scope, shed: shed}, timeout)
-	if err != nil && ctx.Err() == nil {
-		return slot{}, shed
+// If the caller would run the work unprotected after that error, the claim gets a last chance, because only the cluster knows
+// whether the work has run before. That requires a response to some call during the wait, so an outage costs no extra time.
+func (in *intake) enterClaim(ctx context.Context, r *claimRequest, timeout time.Duration) (slot, error) {
+	arrived := time.Now()
+	outerScope, nested := ctx.Value(underLock{}).(string)
+	s, err := in.enter(ctx, slot{line: &in.claims, weight: 1, scope: r.Scope, workScope: outerScope, nested: nested}, timeout)
+	if ctx.Err() != nil || !r.failsOpenAfter(err) {
+		return s, err
 	}
-	return s, err
+
+	in.mu.Lock()
+	respondedAt := in.respondedAt
+	in.mu.Unlock()
+	spent := time.Since(respondedAt)
+	if !respondedAt.After(arrived) || spent >= timeout {
+		return slot{}, err
+	}
+	return in.enter(ctx, slot{line: &in.lastChances, weight: 1, scope: r.Scope, spent: spent, shed: err}, timeout)
 }
 
 // enterSave waits for a save's slot. If it gets none, the result must still be kept for a retry. So it then returns an empty
@@ -90,13 +93,6 @@ func (in *intake) enterSave(ctx context.Context, scope string, bytes int, timeou
 
 func (in *intake) enter(ctx context.Context, s slot, timeout time.Duration) (slot, error) {
 	in.mu.Lock()
-	if s.line == &in.lastChances {
-		s.spent = time.Since(in.respondedAt)
-		if s.spent >= timeout {
-			in.mu.Unlock()
-			return slot{}, s.shed
-		}
-	}
 	if free := in.freeBudget(&s); free != nil {
 		in.take(&s, free)
 		in.mu.Unlock()
@@ -165,6 +161,9 @@ func (in *intake) leave(s slot, err error) {
 	s.budget.used -= s.weight
 	in.underWay.add(s.scope, -1)
 	if served || busy {
+		in.reserveIsOpen = true
+	}
+	if served {
 		in.respondedAt = time.Now()
 	}
 	if wasInLine && busy {
@@ -177,12 +176,19 @@ func (in *intake) leave(s slot, err error) {
 	in.advance()
 }
 
-// savesPileUp reports whether a lock that a shed claim has got must be given back. Such claims do not wait for the saves, whose
-// line would otherwise grow for as long as the overload lasts.
-func (in *intake) savesPileUp() bool {
+// noteBusy notes that the cluster has rejected an attempt with `busy`, and so is not down.
+func (in *intake) noteBusy() {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	return in.saves.waiting.Len() >= maxWaitingSaves
+	in.respondedAt = time.Now()
+}
+
+// startedWorkWaits reports whether a lock that a shed claim has got must be given back. Otherwise such claims would keep the
+// line of saves from ever emptying, and no other claim could begin.
+func (in *intake) startedWorkWaits() bool {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	return len(in.unfinished) > 0
 }
 
 // The caller of each of the following methods holds in.mu.

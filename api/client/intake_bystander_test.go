@@ -126,10 +126,18 @@ func TestFailOpenKeepsTheLineOfSavesShort(t *testing.T) {
 			}
 			return granted
 		}).client(t)}
+		f.running.Go(func() {
+			_, err := Once(t.Context(), f.client, "web", "outer", func(ctx context.Context, _ *Lock) (int, error) {
+				time.Sleep(time.Minute)
+				defer wantWithin(t, "the nested call", time.Now(), 55*time.Second)
+				return Once(ctx, f.client, "web", "inner", func(context.Context, *Lock) (int, error) { return 1, nil })
+			})
+			assert.Equal(t, "the error of the job with a nested call", err, nil)
+		})
 		f.surge(120)
 		ended := time.Now()
 		f.running.Wait()
-		wantWithin(t, "the backlog", ended, 80*time.Second)
+		wantWithin(t, "the backlog", ended, 50*time.Second)
 		assert.Equal(t, "unsaved results", f.unsaved.Load(), 0)
 		assert.Equal(t, "locks were given back", releases.Load() > 0, true)
 		time.Sleep(time.Minute) // the server may still be working on hedged copies
@@ -149,6 +157,28 @@ func TestFailOpenLosesNoTimeDuringAnOutage(t *testing.T) {
 		}
 		running.Wait()
 		wantWithin(t, "the claims", began, callTimeout+time.Second)
+	})
+}
+
+func TestFailOpenLosesNoTimeWhenAnOutageFollowsASurge(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		freezesAt := time.Now().Add(20 * time.Second)
+		overloaded := scriptedLog(func(string) string { return busyProblem })
+		f := &failingOpen{client: script(func(r *http.Request, body []byte) (int, string) {
+			if time.Now().After(freezesAt) {
+				<-r.Context().Done()
+			}
+			return overloaded(r, body)
+		}).client(t)}
+		f.surge(22)
+		f.running.Go(func() {
+			defer wantWithin(t, "the claim", time.Now(), 7*time.Second) // it is shed after five seconds
+			f.client.Claim(t.Context(), "web", "new", failOpenInOutage)
+		})
+		f.surge(8)
+		f.running.Wait()
+		time.Sleep(time.Minute) // hedged copies are still open
 	})
 }
 

@@ -30,7 +30,7 @@ func (counts scopeCounts) add(scope string, n int) {
 // mayUseReserve reports whether the reserve has a slot for a call. The caller holds in.mu.
 func (in *intake) mayUseReserve(s *slot) bool {
 	switch {
-	case in.respondedAt.IsZero(): // nothing suggests yet that the cluster would serve further calls
+	case !in.reserveIsOpen: // nothing suggests yet that the cluster would serve further calls
 		return false
 	case 2*s.weight > s.line.reserve.free(): // large saves that are stuck must leave slots for small ones
 		return false

@@ -61,8 +61,8 @@ type request struct {
 
 	// spent is how much of the time for retries has passed before the call.
 	spent time.Duration
-	// endsAtBusy is set for a claim's last chance. An overloaded cluster still returns saved results, so `busy` means that
-	// there is none, and a retry would only add to the overload.
+	// endsAtBusy is set for a claim's last chance. An overloaded cluster still returns saved results, so `busy` nearly always
+	// means that there is none, and a retry would only add to the overload.
 	endsAtBusy bool
 	// largestPart is the size of the largest operation, if the body is a batch.
 	largestPart int
@@ -321,6 +321,9 @@ func (c *Client) retry(ctx context.Context, r *request, attempt func() error) er
 			return err // success, or an error that no retry can help
 		}
 
+		if e.Code == codeBusy {
+			c.intake.noteBusy()
+		}
 		if e.awaitsLookup() { // one silent name server alone would use up the time of WithFailFast
 			until = r.retryDeadline(ctx, began, c.timeout)
 		}

@@ -14,7 +14,7 @@ export interface Call {
   intakeScope?: string
   /** Says after which errors the caller of a claim does the work without a lock. */
   failsOpen?: (error: unknown) => boolean
-  /** Is set for a claim's last chance. An overloaded cluster still returns saved results, so `busy` means that there is none. */
+  /** Is set for a claim's last chance. An overloaded cluster still returns saved results, so `busy` nearly always means that there is none. */
   endsAtBusy?: boolean
   /** Is told how long the call has waited for its slot, if it had to. */
   onWaited?: (ms: number) => void

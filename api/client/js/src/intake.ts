@@ -14,8 +14,6 @@ const minSaveBytes = 1 << 10
 const maxSaveBytes = 32 << 10
 const reserveClaims = 32
 const reserveSaveBytes = 3 * maxSaveBytes
-/** The backlog of saves from which shed claims may add no more. The regular claims can cause as many. */
-const maxWaitingSaves = maxClaimsUnderWay
 /** The default timeout. A shorter one must not make a burst look like lasting overload. */
 const minSheddingTimeoutMs = 15_000
 const retryAfterMs = 1000
@@ -36,7 +34,7 @@ export type Ending = "served" | "busy" | "failed"
 export class Intake {
   readonly #claims = new Line(maxClaimsUnderWay, reserveClaims)
   readonly #saves = new Line(maxSaveBytesUnderWay, reserveSaveBytes)
-  /** This line moves whenever a call of any line ends with the cluster's decision or with its `busy`. */
+  /** This line moves whenever the cluster decides a call of any line, or rejects an attempt with `busy`. */
   readonly #lastChances = new Line(maxClaimsUnderWay, 0)
   readonly #reserve = new Reserve()
   /** The most claims that have waited since their line was last empty. */
@@ -50,11 +48,11 @@ export class Intake {
   }
 
   /**
-   * While this is true, a lock that a shed claim has got must be given back. Such claims do not wait for the saves, whose line would
-   * otherwise grow for as long as the overload lasts.
+   * While this is true, a lock that a shed claim has got must be given back. Otherwise such claims would keep the line of saves
+   * from ever emptying, and no other claim could begin.
    */
-  get savesPileUp(): boolean {
-    return this.#saves.waiting.size >= maxWaitingSaves
+  get startedWorkWaits(): boolean {
+    return this.#reserve.unfinished.size > 0
   }
 
   get #respondedAt(): number {
@@ -71,12 +69,12 @@ export class Intake {
    * enterLastChance is for a claim whose caller would run the work unprotected, because enterClaim has failed with the error shed.
    * Only the cluster knows whether that work has run before.
    *
-   * The timeout counts from the cluster's last response, so the caller loses no time while the cluster is down.
+   * It requires a response to some call since the claim has arrived, so an outage costs no extra time.
    */
-  enterLastChance(scope: string, shed: unknown, timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
+  enterLastChance(scope: string, shed: unknown, arrivedAt: number, timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
     const slot = this.#lastChances.newSlot(1, scope)
     slot.spentMs = now() - this.#respondedAt
-    if (slot.spentMs >= timeoutMs) throw shed
+    if (this.#respondedAt <= arrivedAt || slot.spentMs >= timeoutMs) throw shed
     return this.#enter(slot, timeoutMs, signal)
   }
 
@@ -85,14 +83,17 @@ export class Intake {
     return this.#enter(this.#saves.newSlot(weight, scope, scope), timeoutMs)
   }
 
+  /** noteResponse notes that the cluster is not down. */
+  noteResponse(): void {
+    this.#lastChances.movedAt = now()
+  }
+
   /** leave notes how a call has ended, and frees its slot. */
   leave(slot: Slot, ending: Ending): void {
     // Only these calls are ahead of the waiting ones. The success of others must not keep a stuck line from timing out.
     const wasInLine = slot.budget === this.#claims.regular || slot.budget === this.#saves.regular
-    if (ending !== "failed") {
-      this.#lastChances.movedAt = now()
-      this.#reserve.isOpen = true
-    }
+    if (ending !== "failed") this.#reserve.isOpen = true
+    if (ending === "served") this.noteResponse()
     if (wasInLine && ending === "busy") this.#shedding = true // the overload has outlasted all retries
     if (wasInLine && ending === "served") {
       slot.line.movedAt = this.#respondedAt

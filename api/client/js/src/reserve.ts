@@ -21,7 +21,7 @@ export class Reserve {
   readonly underWay = new ScopeCounts()
   /** The waiters, by Slot.workScope. */
   readonly unfinished = new ScopeCounts()
-  /** Is false until the cluster's first response, because nothing suggests yet that it would serve further calls. */
+  /** Is false until a call has ended with a response, because nothing suggests yet that the cluster would serve further calls. */
   isOpen = false
 
   admits({ line, weight, scope, workScope }: Slot): boolean {

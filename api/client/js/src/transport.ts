@@ -151,7 +151,7 @@ export class Transport {
       slot = await slot.catch((error: unknown) => {
         if (!call.failsOpen?.(error)) throw error
         shed = error
-        return intake.enterLastChance(scope, shed, timeoutMs, call.unsentSignal)
+        return intake.enterLastChance(scope, shed, arrivedAt, timeoutMs, call.unsentSignal)
       })
       call.onWaited?.(now() - arrivedAt)
     }
@@ -161,7 +161,7 @@ export class Transport {
     let ending: Ending = "served"
     try {
       const reply = await this.#repeat<T>(shed ? { ...call, endsAtBusy: true, skippedWaitMs: 0 } : call, leftMs)
-      if (shed && intake.savesPileUp) reply.insteadOfLock = shed
+      if (shed && intake.startedWorkWaits) reply.insteadOfLock = shed
       return reply
     } catch (error) {
       ending = endingOf(error)
@@ -228,7 +228,10 @@ export class Transport {
         for (const [attempt, error] of failed.splice(0)) {
           open.delete(attempt)
           if (!(error instanceof SyllectaError)) throw error
-          if (error.code === "busy") this.#overloadedUntil = now() + overloadMemoryMs
+          if (error.code === "busy") {
+            this.#overloadedUntil = now() + overloadMemoryMs
+            this.#intake.noteResponse()
+          }
           if (maybeApplied(error)) call.onDoubt?.()
           if (!isTemporary(error) || (call.doubt && isGatewayFault(error))) throw error
           if (error.status === undefined && this.#preferred === attempt.at) this.#preferred = (attempt.at + 1) % count

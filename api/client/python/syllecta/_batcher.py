@@ -116,7 +116,7 @@ class Batcher:
 
     def _send(self, operations: list[Operation], batches: set[Call] | None = None, *, timed: bool = False) -> None:
         if operations:
-            call = Call(self._servers, operations, self._on_stall, self._on_end)
+            call = Call(self._servers, operations, self._on_stall, self._on_end, self._intake.note_response)
             if not operations[0].hold_until:
                 self._calls.add(call)
             if batches is not None:
@@ -176,6 +176,8 @@ class Batcher:
         if operation.kind == b"claim" and problem.status == 413:  # the response had no room for its record
             operation.alone = True
             return self.add(operation)
+        if problem.code == "busy":
+            self._intake.note_response()
         if isinstance(problem, Unavailable):
             operation.in_doubt |= problem.code not in NOT_APPLIED
             operation.error, operation.failing_since = problem, min(operation.failing_since, now)

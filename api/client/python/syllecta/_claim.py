@@ -229,7 +229,7 @@ class Owner:
             # The grant of a repeated claim has only what is left of the lease.
             lock._whole_lease = max(lock._whole_lease, self._asked_lease)
         if operation.instead_of_lock:
-            yield from withdrawal.give_back(lock)
+            yield from withdrawal.give_back(lock)  # the background queue sends too few requests at once for a surge
             raise operation.instead_of_lock
         if self._reconciles:
             self.attempt = Attempt(lock, repeated=operation.in_doubt)

@@ -16,7 +16,6 @@ MIN_SAVE_BYTES = 1 << 10
 MAX_SAVE_BYTES = 32 << 10
 RESERVE_CLAIMS = 32
 RESERVE_SAVE_BYTES = 3 * MAX_SAVE_BYTES
-MAX_WAITING_SAVES = MAX_CLAIMS_UNDER_WAY  # from here on, shed claims may add no more; the regular claims can cause as many
 MIN_SHEDDING_TIMEOUT_SECONDS = 15.0  # the default timeout; a shorter one must not make a burst look like lasting overload
 
 
@@ -37,7 +36,7 @@ class Intake:
         self._send = send
         self._claims = Line(MAX_CLAIMS_UNDER_WAY, RESERVE_CLAIMS)
         self._saves = Line(MAX_SAVE_BYTES_UNDER_WAY, RESERVE_SAVE_BYTES)
-        # This line moves whenever an operation of any line ends with the cluster's decision or with its busy.
+        # This line moves whenever the cluster decides an operation of any line, or rejects an attempt with busy.
         self._last_chances = Line(MAX_CLAIMS_UNDER_WAY, reserve=0)
         self._reserve = Reserve()
         self._peak = 0  # the most claims that have waited since their line was last empty
@@ -46,6 +45,10 @@ class Intake:
     @property
     def _responded_at(self) -> float:
         return self._last_chances.moved_at
+
+    def note_response(self) -> None:
+        """Notes that the cluster is not down."""
+        self._last_chances.moved_at = time.monotonic()
 
     def enter(self, operation: Operation) -> bool:
         """Returns True if the operation has got its slot. Otherwise the intake later passes it to send, or fails it."""
@@ -90,13 +93,14 @@ class Intake:
         served = error is None or isinstance(error, SyllectaError) and is_verdict(error)
         busy = isinstance(error, Unavailable) and error.code == "busy"
         if served or busy:
-            self._last_chances.moved_at = time.monotonic()
             self._reserve.is_open = True
+        if served:
+            self.note_response()
         if not (self._claims.first() or self._saves.waiting or self._last_chances.first()):
             return
 
-        # Shed claims do not wait for the saves, whose line would otherwise grow for as long as the overload lasts.
-        if len(self._saves.waiting) >= MAX_WAITING_SAVES:
+        # If shed claims kept starting work, the line of saves would never empty, and no other claim could begin.
+        if self._reserve.unfinished:
             operation.instead_of_lock = operation.shed
         # Only these operations are ahead of the waiting ones. The success of others must not keep a stuck line from timing out.
         was_in_line = budget in (self._claims.regular, self._saves.regular)
@@ -133,13 +137,15 @@ class Intake:
     def _give_up(self, line: Line, operation: Operation, error: Unavailable) -> None:
         """Fails a waiting operation, unless it is a claim whose caller would then run the work unprotected.
 
-        Only the cluster knows whether that work has run before, so such a claim gets a last chance. Its timeout counts from the
-        cluster's last response, so the caller loses no time while the cluster is down.
+        Only the cluster knows whether that work has run before, so such a claim gets a last chance. That requires a response to
+        some operation during the wait, so an outage costs no extra time.
         """
+        arrived_at = line.queue_of(operation)[operation]
         self._remove(line, operation)
         deadline = self._responded_at + operation.timeout
         would_run = not operation.unwanted and operation.fails_open is not None and operation.fails_open(error)
-        if line is self._claims and would_run and time.monotonic() < deadline:
+        cluster_responds = self._responded_at > arrived_at and time.monotonic() < deadline
+        if line is self._claims and would_run and cluster_responds:
             operation.shed = error
             operation.deadline = deadline
             if self._enter(self._last_chances, operation):

@@ -75,7 +75,7 @@ class Operation(Step):
         return True
 
     def ends_at(self, error: SyllectaError) -> bool:
-        """An overloaded cluster still returns saved results. So busy tells a shed claim that there is none, and needs no retry."""
+        """An overloaded cluster still returns saved results. So busy nearly always tells a shed claim that there is none."""
         return self.shed is not None and error.code == "busy"
 
     def reply(self) -> Steps[Reply]:

@@ -25,7 +25,7 @@ class Reserve:
     def __init__(self) -> None:
         self.under_way = ScopeCounts()
         self.unfinished = ScopeCounts()  # the waiting operations, by their work_scope
-        self.is_open = False  # until the cluster's first response, nothing suggests that it would serve further operations
+        self.is_open = False  # until an operation has ended with a response, nothing suggests that further ones would be served
 
     def admits(self, line: Line, operation: Operation) -> bool:
         scope = operation.scope
