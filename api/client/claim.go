@@ -60,6 +60,7 @@ type claimRequest struct {
 	holdersLease time.Duration
 	spent        time.Duration // see slot.spent
 	endsAtBusy   bool          // see request.endsAtBusy
+	triedReserve bool          // see slot.triedReserve
 
 	// The functions of FailOpen and SafeErrors. They are pointers so that this type stays comparable, as in earlier releases.
 	failsOpen *func(error) bool
@@ -223,6 +224,10 @@ func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
 	sent := began
 	for interval := time.Duration(0); ; interval = nextPollInterval(interval) {
 		claim, err := c.askInSlot(ctx, r, sent, first)
+		if c.intake.rejectedInReserve(first, err) {
+			r.triedReserve = true
+			return c.poll(ctx, r)
+		}
 		if first.shed != nil && claim.Lock != nil && c.intake.startedWorkWaits() {
 			claim.Lock.startGiveBack(ctx)
 			return Claim{}, first.shed

@@ -65,7 +65,8 @@ func newIntake() *intake {
 func (in *intake) enterClaim(ctx context.Context, r *claimRequest, timeout time.Duration) (slot, error) {
 	arrived := time.Now()
 	outerScope, nested := ctx.Value(underLock{}).(string)
-	s, err := in.enter(ctx, slot{line: &in.claims, weight: 1, scope: r.Scope, workScope: outerScope, nested: nested}, timeout)
+	wanted := slot{line: &in.claims, weight: 1, scope: r.Scope, workScope: outerScope, nested: nested, triedReserve: r.triedReserve}
+	s, err := in.enter(ctx, wanted, timeout)
 	if ctx.Err() != nil || !r.failsOpenAfter(err) {
 		return s, err
 	}

@@ -285,3 +285,22 @@ func TestReserveStartsLittleWorkWhileSavesWait(t *testing.T) {
 		})
 	}
 }
+
+// The cluster rejects new claims for as long as the burst's saves keep its queue long.
+func TestClaimThatIsRejectedInTheReserveWaitsForItsTurn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		recoversAt := time.Now().Add(25 * time.Second)
+		j := &importJobs{bytes: 20_000}
+		j.client = scriptedLog(func(operation string) string {
+			if strings.Contains(operation, `"orders"`) && time.Now().Before(recoversAt) {
+				return busyProblem
+			}
+			return granted
+		}).client(t)
+		j.start(400)
+		time.Sleep(time.Second)
+		wantSmallJobWithin(t, j.client, time.Minute)
+		j.wantResultsSaved(t)
+	})
+}

@@ -19,10 +19,10 @@ type line struct {
 	movedAt time.Time // when a call that this line waits for last succeeded
 }
 
-// scopeQueue keeps a scope's nested claims apart, because its other claims may have to wait for them.
+// scopeQueue separates the waiters of a scope that the reserve treats differently, so that they do not block each other.
 type scopeQueue struct {
-	scope  string
-	nested bool
+	scope                string
+	nested, triedReserve bool
 }
 
 // budget adds up the weights of the calls that are under way.
@@ -39,6 +39,8 @@ type slot struct {
 	// workScope is the scope of the started work that needs this call, which is then a save or a nested claim.
 	workScope string
 	nested    bool
+	// triedReserve says that the cluster has rejected this claim in a slot of the reserve, so it now waits for a regular one.
+	triedReserve bool
 	// spent is the part of the wait that counts toward the call's timeout.
 	spent time.Duration
 	// shed is set for a claim's last chance. It is the error with which the intake has given up on the claim.
@@ -63,7 +65,7 @@ func (l *line) queueOf(w *waiter) *list.List {
 }
 
 func (l *line) add(w *waiter) {
-	key := scopeQueue{w.scope, w.nested}
+	key := scopeQueue{w.scope, w.nested, w.triedReserve}
 	if len(l.byScope) == 0 {
 		l.byScope = map[scopeQueue]*list.List{} // a map that was once large stays slow to scan
 	}
@@ -75,7 +77,7 @@ func (l *line) add(w *waiter) {
 }
 
 func (l *line) remove(w *waiter) {
-	key := scopeQueue{w.scope, w.nested}
+	key := scopeQueue{w.scope, w.nested, w.triedReserve}
 	l.queueOf(w).Remove(w.place)
 	l.byScope[key].Remove(w.scopePlace)
 	if l.byScope[key].Len() == 0 {

@@ -27,6 +27,12 @@ func (counts scopeCounts) add(scope string, n int) {
 	}
 }
 
+// rejectedInReserve reports whether a claim must go back to the line. It has skipped saves that keep the cluster busy, and may
+// still succeed after them.
+func (in *intake) rejectedInReserve(s slot, err error) bool {
+	return s.budget == &in.claims.reserve && CodeOf(err) == codeBusy
+}
+
 // mayUseReserve reports whether the reserve has a slot for a call. The caller holds in.mu.
 func (in *intake) mayUseReserve(s *slot) bool {
 	switch {
@@ -34,7 +40,7 @@ func (in *intake) mayUseReserve(s *slot) bool {
 		return false
 	case 2*s.weight > s.line.reserve.free(): // large saves that are stuck must leave slots for small ones
 		return false
-	case in.underWay[s.scope] >= fewCalls, len(in.unfinished) > maxScopes:
+	case s.triedReserve, in.underWay[s.scope] >= fewCalls, len(in.unfinished) > maxScopes:
 		return false
 	default: // each scope finishes its started work before it starts more
 		return s.workScope == s.scope || in.unfinished[s.scope] == 0

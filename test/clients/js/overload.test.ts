@@ -400,3 +400,12 @@ test("unbatched claims that an outage has swallowed do not block later calls", a
   await jobs.turn()
   await jobs.turn(jobs.client.flush())
 })
+
+test("a claim that is rejected in the reserve waits for its turn", async (t) => {
+  const jobs = new Import(t)
+  jobs.script = (_, { scope }) => (scope === "orders" && Date.now() < 25_000 ? busy : granted)
+  jobs.start(400, () => "x".repeat(20_000))
+  await jobs.turn(sleep(2000))
+  await assert.doesNotReject(timeOfSmallJob(jobs))
+  await jobs.wantAllDone()
+})

@@ -316,3 +316,10 @@ class Overload(unittest.IsolatedAsyncioTestCase):
         self.assertTrue(await self.turn(self.runs_failing_open("new")))
         self.assertLess(self.elapsed, 16)
         await self.errors()
+
+    async def test_a_claim_that_is_rejected_in_the_reserve_waits_for_its_turn(self) -> None:
+        self.log.script = lambda kind, fields: BUSY if fields["scope"] == "orders" and self.elapsed < 25 else GRANTED
+        self.start(400, size=20_000)
+        await self.turn(asyncio.sleep(2))
+        self.assertLess(await self.seconds_of_small_job(), 60)
+        await self.want_all_done()

@@ -59,10 +59,10 @@ export class Intake {
     return this.#lastChances.movedAt
   }
 
-  enterClaim(scope: string, timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
+  enterClaim(scope: string, triedReserve: boolean, timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
     const outerScope = heldScope()
     const nested = outerScope !== undefined
-    return this.#enter(this.#claims.newSlot(1, scope, outerScope, nested), timeoutMs, signal)
+    return this.#enter(this.#claims.newSlot(1, scope, outerScope, nested, triedReserve), timeoutMs, signal)
   }
 
   /**

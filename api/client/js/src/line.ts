@@ -8,6 +8,8 @@ export interface Slot {
   /** The scope of the started work that needs this call, which is then a save or a nested claim. */
   readonly workScope: string | undefined
   readonly nested: boolean
+  /** The cluster has rejected this claim in a slot of the reserve, so it now waits for a regular one. */
+  readonly triedReserve: boolean
   /** Is undefined until the call is admitted. */
   budget: Budget | undefined
   isFreed: boolean
@@ -75,8 +77,8 @@ export class Line {
     return this.#nested.first ?? this.waiting.first
   }
 
-  newSlot(weight: number, scope: string, workScope?: string, nested = false): Slot {
-    return { line: this, weight, scope, workScope, nested, budget: undefined, isFreed: false, spentMs: 0 }
+  newSlot(weight: number, scope: string, workScope?: string, nested = false, triedReserve = false): Slot {
+    return { line: this, weight, scope, workScope, nested, triedReserve, budget: undefined, isFreed: false, spentMs: 0 }
   }
 
   add(waiter: Waiter): void {
@@ -100,7 +102,7 @@ export class Line {
   }
 }
 
-/** scopeQueueOf keeps a scope's nested claims apart, because its other claims may have to wait for them. */
+/** scopeQueueOf separates the waiters of a scope that the reserve treats differently, so that they do not block each other. */
 function scopeQueueOf({ slot }: Waiter): string {
-  return `${slot.nested} ${slot.scope}`
+  return `${slot.nested} ${slot.triedReserve} ${slot.scope}`
 }

@@ -24,8 +24,8 @@ export class Reserve {
   /** Is false until a call has ended with a response, because nothing suggests yet that the cluster would serve further calls. */
   isOpen = false
 
-  admits({ line, weight, scope, workScope }: Slot): boolean {
-    if (!this.isOpen || this.unfinished.size > maxScopes) return false
+  admits({ line, weight, scope, workScope, triedReserve }: Slot): boolean {
+    if (!this.isOpen || triedReserve || this.unfinished.size > maxScopes) return false
     if (2 * weight > line.reserve.free) return false // large saves that are stuck must leave slots for small ones
     if ((this.underWay.get(scope) ?? 0) >= fewCalls) return false
     return workScope === scope || !this.unfinished.has(scope) // each scope finishes its started work before it starts more

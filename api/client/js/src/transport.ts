@@ -139,12 +139,12 @@ export class Transport {
     return this.#passIntake(call, call.intakeScope, timeoutMs)
   }
 
-  async #passIntake<T>(call: Call, scope: string, timeoutMs: number): Promise<Reply<T>> {
+  async #passIntake<T>(call: Call, scope: string, timeoutMs: number, triedReserve = false): Promise<Reply<T>> {
     const intake = this.#intake
     let slot =
       call.kind === "save"
         ? intake.enterSave(scope, byteLength(call.body!(0)), timeoutMs)
-        : intake.enterClaim(scope, timeoutMs, call.unsentSignal)
+        : intake.enterClaim(scope, triedReserve, timeoutMs, call.unsentSignal)
     let shed: unknown
     if ("then" in slot) {
       const arrivedAt = now()
@@ -165,11 +165,14 @@ export class Transport {
       return reply
     } catch (error) {
       ending = endingOf(error)
-      throw error
+      const rejectedInReserve = call.kind === "claim" && slot.budget === slot.line.reserve && ending === "busy"
+      if (!rejectedInReserve) throw error
     } finally {
       cancelTimer?.()
       intake.leave(slot, ending)
     }
+    // The claim has skipped saves that keep the cluster busy, and may still succeed after them.
+    return this.#passIntake(call, scope, timeoutMs, true)
   }
 
   /**

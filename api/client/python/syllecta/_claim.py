@@ -196,7 +196,8 @@ class Owner:
             raise mismatch
         return claim
 
-    def _claim(self, max_hold: float, adopted_fingerprint: str = "") -> Steps[Claim]:
+    def _claim(self, max_hold: float, adopted_fingerprint: str = "", rejected: Operation | None = None) -> Steps[Claim]:
+        """rejected is an earlier request of this claim, which has got busy in a slot of the reserve."""
         hold = max(min(self._deadline - time.monotonic(), max_hold), 0)
         fields = {**self._fields, "fingerprint": adopted_fingerprint or self._fields["fingerprint"]}
         is_unique = self._at_most_once and not adopted_fingerprint
@@ -207,10 +208,18 @@ class Owner:
         operation.work_scope = held_scope()
         operation.nested = bool(operation.work_scope)
         operation.fails_open = self._fails_open
+        if rejected:
+            operation.needs_slot = True
+            operation.tried_reserve = True
+            operation.in_doubt = rejected.in_doubt
         self._has_claimed = True
         try:
             response, sent = yield from operation.reply()
         except SyllectaError as error:
+            # Such a claim has skipped saves that keep the cluster busy, and may still succeed after them.
+            rejected_in_reserve = operation.tried_reserve and not rejected
+            if rejected_in_reserve and not operation.unwanted:
+                return (yield from self._claim(0, adopted_fingerprint, operation))
             if not (self._fails_open and self._fails_open(error)):
                 self._withdraw(operation)
             raise

@@ -94,6 +94,8 @@ class Intake:
         busy = isinstance(error, Unavailable) and error.code == "busy"
         if served or busy:
             self._reserve.is_open = True
+        if busy and budget is self._claims.reserve:
+            operation.tried_reserve = True
         if served:
             self.note_response()
         if not (self._claims.first() or self._saves.waiting or self._last_chances.first()):

@@ -23,8 +23,8 @@ class Line:
         self.reserve = Budget(reserve)
         self.waiting: OrderedDict[Operation, float] = OrderedDict()  # with the time of arrival
         self.nested: OrderedDict[Operation, float] = OrderedDict()  # the claims of running work go first, and are never shed
-        # No queue is empty. A scope's nested claims have their own, because its other claims may have to wait for them.
-        self.by_scope: dict[tuple[str, bool], OrderedDict[Operation, None]] = {}
+        # No queue is empty. Operations that the reserve treats differently have separate queues, so that they do not block each other.
+        self.by_scope: dict[tuple[str, bool, bool], OrderedDict[Operation, None]] = {}
         self.moved_at = -math.inf  # when an operation that this line waits for last succeeded
 
     def first(self) -> Operation | None:
@@ -39,13 +39,13 @@ class Line:
 
     def add(self, operation: Operation) -> None:
         self.queue_of(operation)[operation] = time.monotonic()
-        key = operation.scope, operation.nested
+        key = operation.scope, operation.nested, operation.tried_reserve
         self.by_scope.setdefault(key, OrderedDict())[operation] = None
 
     def remove(self, operation: Operation) -> None:
         operation.timer.cancel()
         operation.waited += time.monotonic() - self.queue_of(operation).pop(operation)
-        key = operation.scope, operation.nested
+        key = operation.scope, operation.nested, operation.tried_reserve
         del self.by_scope[key][operation]
         if not self.by_scope[key]:
             del self.by_scope[key]

@@ -44,6 +44,7 @@ class Operation(Step):
     needs_slot = False  # it must pass the intake before it is sent
     weight = 1  # of its slot
     nested = False  # it is a claim of work that runs under another lock
+    tried_reserve = False  # the cluster has rejected this claim in a slot of the reserve, so it needs a regular one
     work_scope = ""  # for a save or a nested claim, the scope of the started work that needs it
     fails_open: Callable[[SyllectaError], bool] | None = None  # says after which errors the caller does the work without a lock
     shed: SyllectaError | None = None  # for a claim's last chance, the error with which the intake has given up on the claim

@@ -29,7 +29,7 @@ class Reserve:
 
     def admits(self, line: Line, operation: Operation) -> bool:
         scope = operation.scope
-        if not self.is_open or len(self.unfinished) > MAX_SCOPES:
+        if not self.is_open or operation.tried_reserve or len(self.unfinished) > MAX_SCOPES:
             return False
         if 2 * operation.weight > line.reserve.free:  # large saves that are stuck must leave slots for small ones
             return False
