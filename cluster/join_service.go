@@ -184,7 +184,7 @@ func (m *membership) checkJoin(request JoinRequest) error {
 	d := m.clusterView.directory()
 	switch {
 	case request.ClusterID != m.handshake.binding.clusterID():
-		return refuse(ReasonOtherCluster, "this node belongs to a different cluster, %s", m.handshake.binding.clusterID())
+		return refuse(ReasonOtherCluster, "%s belongs to a different cluster, %s", m.clusterView.self, m.handshake.binding.clusterID())
 	case !namePattern.MatchString(string(request.NodeID)) || request.RaftAddr == "":
 		return refuse(ReasonUnknownNode, "its request has no valid node id or address")
 	case request.Feature < d.FeatureLevel:

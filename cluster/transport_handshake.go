@@ -68,9 +68,9 @@ func (hs *handshake) refuse(because *Refusal) hello {
 func (hs *handshake) checkHello(kind stream, h hello, certified raft.ServerID) *Refusal {
 	switch {
 	case kind != streamRaft && kind != streamPeer && kind != streamJoin:
-		return &Refusal{ReasonOtherCluster, fmt.Sprintf("this node does not serve streams of kind %q", byte(kind))}
+		return &Refusal{ReasonOtherCluster, fmt.Sprintf("%s does not serve streams of kind %q", hs.clusterView.self, byte(kind))}
 	case h.To != "" && h.To != hs.clusterView.self:
-		return &Refusal{ReasonUnknownNode, fmt.Sprintf("this node is %s, not %s", hs.clusterView.self, h.To)}
+		return &Refusal{ReasonUnknownNode, fmt.Sprintf("the node at that address is %s, not %s", hs.clusterView.self, h.To)}
 	case hs.certificates != nil && certified != h.NodeID:
 		return &Refusal{ReasonOtherCluster, fmt.Sprintf("the certificate belongs to %s, not %s", certified, h.NodeID)}
 	}
@@ -85,24 +85,28 @@ func (hs *handshake) noteMember(h hello) {
 	}
 }
 
-// checkPeer applies the rules that hold for both ends of a connection.
+// checkPeer applies the rules that hold for both ends of a connection. Both nodes log a refusal, so its text must name
+// them instead of saying "this node".
 func (hs *handshake) checkPeer(kind stream, h hello) *Refusal {
 	own := hs.binding.clusterID()
 	switch {
 	case h.ClusterName != hs.cfg.ClusterName:
-		return &Refusal{
-			ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %q, but this node belongs to %q", h.ClusterName, hs.cfg.ClusterName),
-		}
+		return &Refusal{ReasonOtherCluster, hs.otherClusterName(h)}
 	case kind == streamJoin:
 		if h.isRival(own) {
 			hs.rivals.heard(h)
 		}
 		return nil
 	case own == "" || h.ClusterID != own:
-		return &Refusal{ReasonOtherCluster, fmt.Sprintf("it belongs to cluster %s, but this node belongs to %s",
-			orNone(h.ClusterID), orNone(own))}
+		return &Refusal{ReasonOtherCluster, fmt.Sprintf("%s belongs to cluster %s, but %s belongs to %s",
+			h.NodeID, orNone(h.ClusterID), hs.clusterView.self, orNone(own))}
 	}
 	return hs.clusterView.check(h.NodeID, h.DiskID)
+}
+
+func (hs *handshake) otherClusterName(peer hello) string {
+	return fmt.Sprintf("%s belongs to cluster %q, but %s belongs to %q; all nodes of a cluster need the same --cluster-name",
+		peer.NodeID, peer.ClusterName, hs.clusterView.self, hs.cfg.ClusterName)
 }
 
 // differentDisk names the removal last, because it cannot be undone.
@@ -140,6 +144,9 @@ func (hs *handshake) saysRemoved(err error) (by hello, ok bool) {
 
 // checkResponse checks the hello that came back on an outgoing connection.
 func (hs *handshake) checkResponse(kind stream, to raft.ServerID, answer hello) error {
+	if answer.Refused == ReasonOtherCluster && answer.ClusterName != hs.cfg.ClusterName {
+		answer.Detail = hs.otherClusterName(answer) // the text from a peer up to 0.12.0 reads as if the names were swapped
+	}
 	if answer.Refused != "" {
 		return &rejection{answer}
 	}
