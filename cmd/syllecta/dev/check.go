@@ -27,7 +27,7 @@ var checkBody = json.RawMessage(`{"status": "paid", "amount": 12.50, "id": 90071
 type selfCheck struct {
 	OK       bool           `json:"ok"`
 	Record   recordCheck    `json:"record"`
-	Failover *failoverCheck `json:"failover,omitempty"` // absent on a single node
+	Failover *failoverCheck `json:"failover,omitempty"` // absent if there are too few nodes
 }
 
 type recordCheck struct {
@@ -50,8 +50,8 @@ func newClaim() types.Claim {
 	return types.Claim{Scope: checkScope, Key: "order-" + rand.Text()[:8], TTLSeconds: checkTTLSeconds}
 }
 
-// selfCheck claims a record, saves a result and reads it back over HTTP, as the documentation describes. With three or more
-// nodes, it then kills the leader, and checks that the saved record survives.
+// selfCheck claims a record, saves a result and reads it back over HTTP, as the documentation describes. If the other nodes
+// form a majority, it then kills the leader, and checks that the saved record survives.
 func (d *cluster) selfCheck(ctx context.Context, apiKey string) (selfCheck, error) {
 	record, err := checkRecord(ctx, connectTo(client.WithAPIKey(apiKey), d.nodes[0]))
 	if err != nil {
@@ -60,7 +60,13 @@ func (d *cluster) selfCheck(ctx context.Context, apiKey string) (selfCheck, erro
 	d.checked("POST → locked (fence %d), again → in progress (retryAfterMs %d), PUT → saved, "+
 		"again → cached, same bytes", record.Fence, record.RetryAfterMs)
 	check := selfCheck{OK: true, Record: record}
-	if len(d.nodes) < 3 {
+	status, err := d.adminOf(d.nodes[0]).Cluster(ctx)
+	if err != nil {
+		return selfCheck{}, fmt.Errorf("counting the voters: %w", err)
+	}
+	// The user may have joined voters that dev does not run.
+	survivorsAreMajority := len(d.nodes)-1 > status.Voters/2
+	if !survivorsAreMajority {
 		return check, nil
 	}
 	failover, err := d.checkFailover(ctx, apiKey, record)

@@ -39,7 +39,8 @@ type cluster struct {
 	binary     string
 	dir        string
 	adminToken string
-	nodes      []*node
+	planned    []*node // includes the removed nodes, so that a node's arguments never change
+	nodes      []*node // omits the nodes that were removed before dev became ready
 	report     Report
 	quiet      atomic.Bool // hides the nodes' warnings while dev itself causes them
 }
@@ -87,6 +88,9 @@ func (d *cluster) launch(n *node) error {
 // absence, which dev has already reported.
 func (d *cluster) expectsWarnings() bool {
 	return d.quiet.Load() || slices.ContainsFunc(d.nodes, func(n *node) bool {
+		if d.isRemoved(n) {
+			return !n.process.Load().hasExited() // dev reports the removal when the process has ended
+		}
 		return !n.ready.Load() || n.process.Load().hasExited()
 	})
 }
@@ -95,9 +99,9 @@ func (d *cluster) expectsWarnings() bool {
 func (d *cluster) serverArgs(n *node) []string {
 	gossip := ""
 	join := []string{}
-	if len(d.nodes) > 1 {
+	if len(d.planned) > 1 {
 		gossip = loopbackAddress(n.gossip)
-		for _, other := range d.nodes {
+		for _, other := range d.planned {
 			if other != n {
 				join = append(join, loopbackAddress(other.raft))
 			}
@@ -112,7 +116,7 @@ func (d *cluster) serverArgs(n *node) []string {
 		"--redis-addr=" + n.address(n.redis),
 		"--raft-addr=" + loopbackAddress(n.raft), "--raft-advertise=" + loopbackAddress(n.raft),
 		"--gossip-addr=" + gossip, "--gossip-advertise=" + gossip,
-		"--bootstrap-expect=" + strconv.Itoa(len(d.nodes)),
+		"--bootstrap-expect=" + strconv.Itoa(len(d.planned)),
 		"--join=" + strings.Join(join, ","),
 		"--admin-token-file=" + d.tokenFile(),
 		"--kek-file=" + d.kekFile(),
@@ -131,11 +135,17 @@ func (d *cluster) serverArgs(n *node) []string {
 	return args
 }
 
-// awaitAll waits until every node is ready.
-func (d *cluster) awaitAll(ctx context.Context) error {
+// awaitAll waits until each node is ready or removed. A node that was removed while it was down learns of that only now.
+func (d *cluster) awaitAll(ctx context.Context, nodes []*node) error {
 	all, ctx := errgroup.WithContext(ctx)
-	for _, n := range d.nodes {
-		all.Go(func() error { return d.awaitReady(ctx, n) })
+	for _, n := range nodes {
+		all.Go(func() error {
+			err := d.awaitReady(ctx, n)
+			if d.isRemoved(n) {
+				return nil
+			}
+			return err
+		})
 	}
 	return all.Wait()
 }
@@ -272,10 +282,10 @@ func (d *cluster) makeFirstLead(ctx context.Context) error {
 	}
 }
 
-// running counts the nodes whose process is running.
+// running counts the members whose process is running.
 func (d *cluster) running() int {
 	count := 0
-	for _, n := range d.nodes {
+	for _, n := range d.members() {
 		if c := n.process.Load(); c != nil && !c.hasExited() {
 			count++
 		}
@@ -286,14 +296,14 @@ func (d *cluster) running() int {
 // stop shuts all nodes down. It kills the processes that are left after stopGrace.
 func (d *cluster) stop() {
 	d.quiet.Store(true)
-	for _, n := range d.nodes {
+	for _, n := range d.planned {
 		if c := n.process.Load(); c != nil {
 			c.terminate()
 		}
 	}
 	grace, cancel := context.WithTimeout(context.Background(), stopGrace)
 	defer cancel()
-	for _, n := range d.nodes {
+	for _, n := range d.planned {
 		if c := n.process.Load(); c != nil {
 			c.awaitExit(grace)
 		}
@@ -318,7 +328,7 @@ func (d *cluster) watch(ctx context.Context) {
 	watchers.Wait()
 }
 
-// supervise restarts a node whenever its process has ended.
+// supervise restarts a node whenever its process has ended, unless the node was removed.
 func (d *cluster) supervise(ctx context.Context, n *node) {
 	delay := restartDelay
 	for {
@@ -329,7 +339,7 @@ func (d *cluster) supervise(ctx context.Context, n *node) {
 		case <-c.exited:
 		}
 		d.reportExit(n, c)
-		if !ctxtime.Sleep(ctx, delay) {
+		if d.isRemoved(n) || !ctxtime.Sleep(ctx, delay) {
 			return
 		}
 		if d.restart(ctx, n) {
@@ -342,12 +352,16 @@ func (d *cluster) supervise(ctx context.Context, n *node) {
 
 func (d *cluster) reportExit(n *node, c *child) {
 	running := d.running()
-	all := len(d.nodes)
+	all := len(d.members())
+	ending := c.ending()
+	if d.isRemoved(n) {
+		ending = "was removed from the cluster, and stays stopped"
+	}
 	consequence := "the cluster continues with %d of %d nodes"
 	if 2*running <= all {
 		consequence = "quorum is lost with %d of %d nodes running, so writes are blocked"
 	}
-	message := fmt.Sprintf("%s (pid %d) %s; "+consequence, n.name, c.pid(), c.ending(), running, all)
+	message := fmt.Sprintf("%s (pid %d) %s; "+consequence, n.name, c.pid(), ending, running, all)
 	d.report.Event(Event{Event: "exited", Node: n.name, PID: c.pid(), Running: &running, Message: message})
 }
 
@@ -363,14 +377,14 @@ func (d *cluster) restart(ctx context.Context, n *node) bool {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
 	if err := d.awaitReady(ctx, n); err != nil {
-		if ctx.Err() == nil {
+		if ctx.Err() == nil && !d.isRemoved(n) {
 			d.report.Event(Event{Event: "failed", Node: n.name, Message: err.Error()})
 		}
 		return false
 	}
 	running := d.running()
 	d.report.Event(Event{Event: "ready", Node: n.name, PID: pid, Running: &running,
-		Message: fmt.Sprintf("%s is ready again; %d of %d nodes are running", n.name, running, len(d.nodes))})
+		Message: fmt.Sprintf("%s is ready again; %d of %d nodes are running", n.name, running, len(d.members()))})
 	return true
 }
 

@@ -148,7 +148,8 @@ func Run(ctx context.Context, o Options, report Report) (err error) {
 		defer reservation.Close()
 	}
 
-	c := &cluster{options: o, nodes: planNodes(o.Nodes, o.Port, bind), report: report}
+	nodes := planNodes(o.Nodes, o.Port, bind)
+	c := &cluster{options: o, planned: nodes, nodes: nodes, report: report}
 	if err := checkPorts(c.nodes); err != nil {
 		return err
 	}
@@ -205,12 +206,7 @@ func (d *cluster) start(ctx context.Context) (Ready, error) {
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
 	began := time.Now()
-	for _, n := range d.nodes {
-		if err := d.launch(n); err != nil {
-			return Ready{}, err
-		}
-	}
-	if err := d.awaitAll(ctx); err != nil {
+	if err := d.startMembers(ctx); err != nil {
 		return Ready{}, err
 	}
 	d.checked("%s ready after %s", words.Count(len(d.nodes), "node", "nodes"), shortTime(time.Since(began)))
