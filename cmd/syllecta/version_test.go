@@ -22,7 +22,7 @@ func TestEverythingHasOneVersion(t *testing.T) {
 		"api/client/python/README.md":            `syllecta-(.*)-py3`,
 		"docs/CHANGELOG.md":                      `(?m)^## (\S+)`,
 		"docs/UPGRADING.md":                      `(?m)^\| (\d+\.\d+\.\S+)`,
-		"README.md":                              `dist/syllecta_([^_]+)_`,
+		"docs/tasks/install.md":                  `dist/syllecta_([^_]+)_`,
 	} {
 		text, err := os.ReadFile("../../" + file)
 		if err != nil {

@@ -46,6 +46,10 @@ type lesson struct {
 
 // startLesson takes the programs in docs/examples that the pages run.
 func startLesson(t *testing.T, examples ...string) *lesson {
+	return startLessonIn(t, "bash", examples...)
+}
+
+func startLessonIn(t *testing.T, shell string, examples ...string) *lesson {
 	dir := t.TempDir()
 	l := &lesson{t: t, devLog: filepath.Join(dir, "dev.log"), shellLog: filepath.Join(dir, "shell.log")}
 	dev, err := testcluster.StartProcess(exec.Command(harness.Binary(), "dev", "--port", "0"), l.devLog, nil)
@@ -70,21 +74,23 @@ func startLesson(t *testing.T, examples ...string) *lesson {
 	l.follower = l.find(l.dev, `follower +http://(\S+)`)
 	l.own = strings.NewReplacer(
 		"localhost:4000", l.follower, // a request that works there also works at the leader
+		"localhost:4001", l.follower,
+		"localhost:4002", l.api,
 		"localhost:8001", testcluster.FreeAddress(t),
 		"localhost:8002", testcluster.FreeAddress(t),
 		"127.0.0.1:8000", testcluster.FreeAddress(t),
 		"/tmp/receiver", strconv.Quote(filepath.Join(dir, "receiver")),
 	)
-	l.startShell()
+	l.startShell(shell)
 	l.run(l.find(l.dev, `((?:export .*\n){3})`), "")
 	return l
 }
 
-func (l *lesson) startShell() {
+func (l *lesson) startShell(program string) {
 	log, err := os.OpenFile(l.shellLog, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	assert.Must(l.t, err)
 	defer log.Close()
-	shell := exec.Command("bash")
+	shell := exec.Command(program)
 	shell.Dir, shell.Stdout, shell.Stderr = "../..", log, log
 	shell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	keyboard, err := shell.StdinPipe()
@@ -144,18 +150,24 @@ func (l *lesson) run(commands, shown string) (printed string) {
 	return printed
 }
 
-// lessonShows reports whether a page shows exactly the lines that were printed. With a line "…", it may omit some.
+// lessonShows reports whether a page shows exactly the lines that were printed. With a line "…", it may omit some. Within a
+// line, "…" stands for any text.
 func lessonShows(shown, printed string) bool {
-	want, got := lessonLines(shown), lessonLines(printed)
-	if !slices.Contains(want, "…") {
-		return slices.Equal(want, got)
-	}
+	want := lessonLines(shown)
+	unmatched := lessonLines(printed)
+	mayOmit := slices.Contains(want, "…")
 	for _, line := range want {
-		if line != "…" && !slices.Contains(got, line) {
+		if line == "…" {
+			continue
+		}
+		pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(line), "…", ".*") + "$")
+		at := slices.IndexFunc(unmatched, pattern.MatchString)
+		if at < 0 {
 			return false
 		}
+		unmatched = slices.Delete(unmatched, at, at+1)
 	}
-	return true
+	return mayOmit || len(unmatched) == 0
 }
 
 // lessonLines returns the lines of an output without their variable parts. They are sorted, because the shop and curl print at once.

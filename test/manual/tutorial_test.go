@@ -23,10 +23,13 @@ func TestTutorial(t *testing.T) {
 	readme := mdtest.Read(t, "README.md").Before("Install")
 	l := startLesson(t, "quickstart", "tutorial")
 
-	printed := strings.Split(strings.TrimSpace(l.follow(readme)[0]), "\n")
+	printed := strings.Split(strings.TrimSpace(l.follow(readme)[1]), "\n")
 	if printed[0] == "" || printed[0] != printed[len(printed)-1] {
 		t.Errorf("the README's command printed %q, want the same line first and last", printed)
 	}
+	quickstart := l.find(readme.Text, "`(go run ./docs/[^`]+)`") + "\n"
+	l.run(quickstart, "booking the shipment\nTRACK-7421")
+	l.run(quickstart, "TRACK-7421")
 	sendWebhookOfREADME(t, l, readme)
 	l.follow(mdtest.Read(t, "docs/idempotency/tutorial.md"))
 
