@@ -224,7 +224,7 @@ func (c *Client) poll(ctx context.Context, r *claimRequest) (Claim, error) {
 	sent := began
 	for interval := time.Duration(0); ; interval = nextPollInterval(interval) {
 		claim, err := c.askInSlot(ctx, r, sent, first)
-		if c.intake.rejectedInReserve(first, err) {
+		if c.intake.rejectedInReserve(first, err) && !c.once {
 			r.triedReserve = true
 			return c.poll(ctx, r)
 		}

@@ -195,7 +195,7 @@ func TestSmallJobsPassTheFailingSavesOfOtherScopes(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ failingScopes, smallJobs int }{
 		"one failing scope":                {1, 1},
-		"many failing scopes":              {50, 1},
+		"several failing scopes":           {20, 1},
 		"more jobs than the reserve takes": {1, 50},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -276,8 +276,8 @@ func TestReserveStartsLittleWorkWhileSavesWait(t *testing.T) {
 					})
 					time.Sleep(time.Millisecond)
 				}
-				if got := started.Load(); got > 320 {
-					t.Errorf("%d of %d jobs started before the first save ended, want at most 320", got, jobs)
+				if got := started.Load(); got > 70 {
+					t.Errorf("%d of %d jobs started before the first save ended, want at most 70", got, jobs)
 				}
 				inner.wantResultsSaved(t)
 				wantEmptyIntake(t, client.intake)
@@ -300,6 +300,10 @@ func TestClaimThatIsRejectedInTheReserveWaitsForItsTurn(t *testing.T) {
 		}).client(t)
 		j.start(400)
 		time.Sleep(time.Second)
+		j.running.Go(func() {
+			_, err := j.client.withoutRetries().Claim(t.Context(), "orders", "sent-once")
+			assert.Equal(t, "the code of a claim without retries", CodeOf(err), codeBusy)
+		})
 		wantSmallJobWithin(t, j.client, time.Minute)
 		j.wantResultsSaved(t)
 	})

@@ -8,9 +8,11 @@ const (
 	reserveSaveBytes = 3 * maxSaveBytes
 	// fewCalls is below the 32 large saves that fill the regular slots, so a scope that fills them gets no further ones.
 	fewCalls = 16
-	// maxScopes limits the work that the reserve starts in a burst with a new scope for each job, and the cost of choosing a
-	// scope.
-	maxScopes = 256
+	// manyScopes closes the reserve. The regular slots hold at least as many calls, so a surge with a new scope for each job
+	// cannot use the reserve to start more work.
+	manyScopes = 32
+	// maxScannedScopes limits the cost of choosing a scope.
+	maxScannedScopes = 256
 )
 
 // scopeCounts omits the scopes whose count is 0.
@@ -40,7 +42,9 @@ func (in *intake) mayUseReserve(s *slot) bool {
 		return false
 	case 2*s.weight > s.line.reserve.free(): // large saves that are stuck must leave slots for small ones
 		return false
-	case s.triedReserve, in.underWay[s.scope] >= fewCalls, len(in.unfinished) > maxScopes:
+	case s.triedReserve, in.underWay[s.scope] >= fewCalls:
+		return false
+	case len(in.underWay) >= manyScopes, len(in.unfinished) >= manyScopes:
 		return false
 	default: // each scope finishes its started work before it starts more
 		return s.workScope == s.scope || in.unfinished[s.scope] == 0
@@ -50,7 +54,7 @@ func (in *intake) mayUseReserve(s *slot) bool {
 // nextForReserve returns the waiter that gets a slot of the reserve, or nil. The scope with the fewest waiters goes first. The
 // caller holds in.mu.
 func (in *intake) nextForReserve(l *line) *waiter {
-	if len(l.byScope) > maxScopes {
+	if len(l.byScope) > maxScannedScopes {
 		return nil
 	}
 	var shortest *list.List

@@ -3,8 +3,13 @@ import type { Line, Slot, Waiter, Waiters } from "./line.js"
 
 /** This is below the 32 large saves that fill the regular slots, so a scope that fills them gets no further ones. */
 const fewCalls = 16
-/** Limits the work that the reserve starts in a burst with a new scope for each job, and the cost of choosing a scope. */
-const maxScopes = 256
+/**
+ * So many scopes close the reserve. The regular slots hold at least as many calls, so a surge with a new scope for each job cannot
+ * use the reserve to start more work.
+ */
+const manyScopes = 32
+/** Limits the cost of choosing a scope. */
+const maxScannedScopes = 256
 
 /** ScopeCounts omits the scopes whose count is 0. */
 class ScopeCounts extends Map<string, number> {
@@ -25,7 +30,8 @@ export class Reserve {
   isOpen = false
 
   admits({ line, weight, scope, workScope, triedReserve }: Slot): boolean {
-    if (!this.isOpen || triedReserve || this.unfinished.size > maxScopes) return false
+    if (!this.isOpen || triedReserve) return false
+    if (this.underWay.size >= manyScopes || this.unfinished.size >= manyScopes) return false
     if (2 * weight > line.reserve.free) return false // large saves that are stuck must leave slots for small ones
     if ((this.underWay.get(scope) ?? 0) >= fewCalls) return false
     return workScope === scope || !this.unfinished.has(scope) // each scope finishes its started work before it starts more
@@ -33,7 +39,7 @@ export class Reserve {
 
   /** next returns the waiter that gets a slot, if any. The scope with the fewest waiters goes first. */
   next({ byScope }: Line): Waiter | undefined {
-    if (byScope.size === 0 || byScope.size > maxScopes) return undefined
+    if (byScope.size === 0 || byScope.size > maxScannedScopes) return undefined
     let shortest: Waiters | undefined
     for (const queue of byScope.values()) {
       const isShorter = !shortest || queue.size < shortest.size

@@ -4,7 +4,10 @@ from ._line import Line
 from ._operation import Operation
 
 FEW_CALLS = 16  # below the 32 large saves that fill the regular slots, so a scope that fills them gets no further ones
-MAX_SCOPES = 256  # limits the work that the reserve starts in a burst with a new scope for each job, and the cost of choosing a scope
+# So many scopes close the reserve. The regular slots hold at least as many operations, so a surge with a new scope for each job cannot
+# use the reserve to start more work.
+MANY_SCOPES = 32
+MAX_SCANNED_SCOPES = 256  # limits the cost of choosing a scope
 
 
 class ScopeCounts(dict[str, int]):
@@ -29,7 +32,9 @@ class Reserve:
 
     def admits(self, line: Line, operation: Operation) -> bool:
         scope = operation.scope
-        if not self.is_open or operation.tried_reserve or len(self.unfinished) > MAX_SCOPES:
+        if not self.is_open or operation.tried_reserve:
+            return False
+        if len(self.under_way) >= MANY_SCOPES or len(self.unfinished) >= MANY_SCOPES:
             return False
         if 2 * operation.weight > line.reserve.free:  # large saves that are stuck must leave slots for small ones
             return False
@@ -39,7 +44,7 @@ class Reserve:
 
     def next_in(self, line: Line) -> Operation | None:
         """Returns the waiting operation that gets a slot, if any. The scope with the fewest waiting operations goes first."""
-        if len(line.by_scope) > MAX_SCOPES or line.reserve.free <= 1:
+        if len(line.by_scope) > MAX_SCANNED_SCOPES or line.reserve.free <= 1:
             return None
         firsts = (next(iter(queue)) for queue in sorted(line.by_scope.values(), key=len))
         return next((operation for operation in firsts if self.admits(line, operation)), None)
