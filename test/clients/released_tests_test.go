@@ -233,6 +233,7 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 			assert.Must(t, os.Symlink(assert.MustGet(filepath.Abs(path)), filepath.Join(tests, path)))
 		}
 	}
+	needInstallations := []string{"package", "runtimes", "deno", "workerd"}
 	var suites []string
 	for _, file := range assert.MustGet(filepath.Glob(filepath.Join(tests, "js/*.test.ts"))) {
 		source := string(assert.MustGet(os.ReadFile(file)))
@@ -241,7 +242,7 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 			source = strings.ReplaceAll(source, call, fmt.Sprintf("%s { timeout: %d },", call, waitingSeconds*1000))
 		}
 		assert.Must(t, os.WriteFile(file, []byte(source), 0o600))
-		if suite := strings.TrimSuffix(filepath.Base(file), ".test.ts"); suite != "package" && suite != "runtimes" { // they install packages
+		if suite := strings.TrimSuffix(filepath.Base(file), ".test.ts"); !slices.Contains(needInstallations, suite) {
 			suites = append(suites, suite)
 		}
 	}

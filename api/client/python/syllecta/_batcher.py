@@ -116,7 +116,8 @@ class Batcher:
 
     def _send(self, operations: list[Operation], batches: set[Call] | None = None, *, timed: bool = False) -> None:
         if operations:
-            call = Call(self._servers, operations, self._on_stall, self._on_end, self._intake.note_response)
+            call = Call(self._servers, operations, self._on_stall, self._on_end)
+            call.on_busy = self._intake.note_response
             if not operations[0].hold_until:
                 self._calls.add(call)
             if batches is not None:

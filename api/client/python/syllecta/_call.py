@@ -56,13 +56,12 @@ class Call:
         operations: list[Operation],
         on_stall: Callable[["Call"], None],
         on_end: Callable[["Call", list[Operation], Results | Exception], None],
-        on_busy: Callable[[], None],
     ) -> None:
         first = operations[0]
         self.is_batch = len(operations) > 1
         self.sent = 0.0  # the time before the successful attempt was sent
         self._operations, self._on_stall, self._on_end = operations, on_stall, on_end
-        self._on_busy = on_busy
+        self.on_busy: Callable[[], None] = lambda: None  # is called when the cluster rejects a whole attempt with busy
         self._servers, self._reactor, self._hold_until = servers, first.reactor, first.hold_until
         self._method, self._path = ("POST", "/v1/batch") if self.is_batch else (first.method, first.path)
         self._repeatable, self._kind = first.repeatable, b"batch" if self.is_batch else first.kind
@@ -175,7 +174,7 @@ class Call:
             results = self._results(attempt)
         except Unavailable as error:
             if error.code == "busy":
-                self._on_busy()
+                self.on_busy()
             in_doubt = attempt.exchange.connected and error.code not in NOT_APPLIED
             for operation in attempt.operations:
                 operation.in_doubt |= in_doubt
