@@ -116,6 +116,24 @@ func TestFailOpenReplaysDuringASurge(t *testing.T) {
 	})
 }
 
+func TestShedClaimIsNotRetriedAfterBusy(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var requests atomic.Int32
+		f := &failingOpen{client: scriptedLog(func(operation string) string {
+			if strings.Contains(operation, `"key":"new"`) {
+				requests.Add(1)
+			}
+			return busyProblem
+		}).client(t)}
+		f.surge(6)
+		f.running.Go(func() { f.client.Claim(t.Context(), "web", "new", failOpenInOutage) })
+		f.surge(12)
+		f.running.Wait()
+		assert.Equal(t, "requests for the shed claim", requests.Load(), 1)
+	})
+}
+
 func TestFailOpenKeepsTheLineOfSavesShort(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -239,10 +257,13 @@ func TestSmallJobPassesTheBurstOfAnotherScope(t *testing.T) {
 
 func TestReserveStartsLittleWorkWhileSavesWait(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct{ newScopes, nested bool }{
-		"a new scope for each job": {newScopes: true},
-		"nested calls":             {nested: true},
-		"both":                     {newScopes: true, nested: true},
+	for name, c := range map[string]struct {
+		newScopes, nested bool
+		maxStarted        int32
+	}{
+		"a new scope for each job": {newScopes: true, maxStarted: 40},
+		"nested calls":             {nested: true, maxStarted: 40},
+		"both":                     {newScopes: true, nested: true, maxStarted: 70},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -276,8 +297,8 @@ func TestReserveStartsLittleWorkWhileSavesWait(t *testing.T) {
 					})
 					time.Sleep(time.Millisecond)
 				}
-				if got := started.Load(); got > 70 {
-					t.Errorf("%d of %d jobs started before the first save ended, want at most 70", got, jobs)
+				if got := started.Load(); got > c.maxStarted {
+					t.Errorf("%d of %d jobs started before the first save ended, want at most %d", got, jobs, c.maxStarted)
 				}
 				inner.wantResultsSaved(t)
 				wantEmptyIntake(t, client.intake)
@@ -305,6 +326,26 @@ func TestClaimThatIsRejectedInTheReserveWaitsForItsTurn(t *testing.T) {
 			assert.Equal(t, "the code of a claim without retries", CodeOf(err), codeBusy)
 		})
 		wantSmallJobWithin(t, j.client, time.Minute)
+		j.wantResultsSaved(t)
+	})
+}
+
+func TestScopeThatFillsTheRegularSlotsGetsNoneOfTheReserve(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		var saves atomic.Int32
+		j := &importJobs{bytes: 33_000}
+		j.client = script(func(r *http.Request, body []byte) (int, string) {
+			if r.Method == http.MethodPut {
+				saves.Add(1)
+				time.Sleep(time.Second)
+			}
+			_, response := forEach(body, granted)
+			return http.StatusOK, response
+		}).client(t)
+		j.start(40)
+		synctest.Wait()
+		assert.Equal(t, "saves under way", saves.Load(), 32)
 		j.wantResultsSaved(t)
 	})
 }

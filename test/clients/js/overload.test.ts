@@ -313,11 +313,45 @@ test("a small job passes the burst of another scope", async (t) => {
   await jobs.wantAllDone()
 })
 
-test("a burst with a new scope for each job completes", async (t) => {
+for (const { name, newScopes, nested } of [
+  { name: "a new scope for each job", newScopes: true, nested: false },
+  { name: "nested calls", newScopes: false, nested: true },
+  { name: "nested calls from new scopes", newScopes: true, nested: true },
+]) {
+  test(`the reserve starts little work while saves wait, with ${name}`, async (t) => {
+    const jobs = new Import(t)
+    const saved = sleep(9000).then(() => granted)
+    jobs.script = (kind) => (kind === "save" ? saved : granted)
+    const large = (): string => "x".repeat(33_000)
+    const results: Promise<unknown>[] = Array.from({ length: 36 }, (_, i) => jobs.client.once(nested ? "inner" : `first-${i}`, i, large))
+    await jobs.turn(sleep(5000))
+
+    let started = 0
+    for (let i = 100; i < 200; i++) {
+      const work = (): unknown => {
+        started++
+        return nested ? jobs.client.once("inner", i, () => 1) : 1
+      }
+      results.push(jobs.client.once(newScopes ? `outer-${i}` : "outer", i, work))
+      if (i % 10 === 9) await jobs.turn(sleep(300))
+    }
+    const startedEarly = started
+    await jobs.turn(Promise.all(results))
+    const limit = nested ? 64 : 0 // the reserve closes when 32 scopes wait, and may have 32 more claims under way by then
+    assert.ok(startedEarly <= limit, `${startedEarly} jobs started while saves waited, want at most ${limit}`)
+  })
+}
+
+test("the failing saves of several scopes leave a part of the reserve for a small job", async (t) => {
   const jobs = new Import(t)
-  const results = Array.from({ length: 1500 }, (_, i) => jobs.client.once(`scope-${i}`, "k", () => "x".repeat(8000)))
-  await jobs.turn(Promise.all(results))
-  assert.ok(Date.now() < 55_000, `the burst took ${Date.now()} ms`)
+  jobs.script = (kind, { scope }) => (kind === "save" && scope !== "orders" ? { status: 500 } : granted)
+  const results = Promise.allSettled(Array.from({ length: 40 }, (_, i) => jobs.client.once(`large-${i % 10}`, i, () => "x".repeat(33_000))))
+  await jobs.turn(sleep(5000))
+  const tookMs = await timeOfSmallJob(jobs)
+  jobs.script = () => granted
+  await jobs.turn(results)
+  await jobs.turn(jobs.client.flush())
+  assert.ok(tookMs < 600, `the small job took ${tookMs} ms`)
 })
 
 /** failingOpen returns a function that sends a request through a middleware with failOpen, and reports whether the handler ran. */
@@ -408,4 +442,20 @@ test("a claim that is rejected in the reserve waits for its turn", async (t) => 
   await jobs.turn(sleep(2000))
   await assert.doesNotReject(timeOfSmallJob(jobs))
   await jobs.wantAllDone()
+})
+
+test("a scope that fills the regular slots gets none of the reserve", async (t) => {
+  const jobs = new Import(t)
+  const saving = new Set<string>()
+  jobs.script = (kind, { key }) => {
+    if (kind !== "save") return granted
+    saving.add(key)
+    return { status: 500 }
+  }
+  jobs.start(40, () => "x".repeat(33_000))
+  await jobs.turn(sleep(6000))
+  jobs.script = () => granted
+  await jobs.turn()
+  await jobs.turn(jobs.client.flush())
+  assert.equal(saving.size, 32)
 })

@@ -256,13 +256,50 @@ class Overload(unittest.IsolatedAsyncioTestCase):
             self.assertLess(await self.seconds_of_small_job(), 12, "the burst takes 48 s")
         await self.want_all_done()
 
-    async def test_a_burst_with_a_new_scope_for_each_job_completes(self) -> None:
-        async def work(key: int) -> str:
-            return "x" * 8000
+    async def start_failing_saves(self, scopes: list[str]) -> None:
+        """Fills the slots with 40 large saves, which fail until the test changes the script."""
 
-        for i in range(1000):
-            job = self.client.once(f"scope-{i}", key=lambda key: key)(work)
+        async def large(key: int) -> str:
+            return "x" * 33_000
+
+        self.log.script = lambda kind, fields: {"status": 500} if kind == "save" and fields["scope"] != "orders" else GRANTED
+        for i in range(40):
+            job = self.client.once(scopes[i % len(scopes)], key=lambda key: key)(large)
             self.jobs.append(asyncio.create_task(job(i)))
+        await self.turn(asyncio.sleep(5))
+
+    async def jobs_started_while_saves_wait(self, *, new_scopes: bool, nested: bool) -> int:
+        await self.start_failing_saves(["inner"] if nested else [f"first-{i}" for i in range(40)])
+        started = []
+
+        async def work(key: int) -> None:
+            started.append(key)
+            if nested:
+                await self.client.aclaim("inner", key)
+
+        for i in range(100, 200):
+            job = self.client.once(f"outer-{i}" if new_scopes else "outer", key=lambda key: key)(work)
+            self.jobs.append(asyncio.create_task(job(i)))
+            if i % 10 == 9:
+                await self.turn(asyncio.sleep(2 * TICK_SECONDS))
+        started_early = len(started)
+        self.log.script = lambda kind, fields: GRANTED
+        await self.want_all_done()
+        return started_early
+
+    async def test_the_reserve_is_closed_with_a_new_scope_for_each_job(self) -> None:
+        self.assertEqual(await self.jobs_started_while_saves_wait(new_scopes=True, nested=False), 0)
+
+    async def test_the_reserve_holds_back_a_scope_whose_nested_claims_wait(self) -> None:
+        self.assertLessEqual(await self.jobs_started_while_saves_wait(new_scopes=False, nested=True), 40)
+
+    async def test_the_reserve_closes_when_the_nested_claims_of_many_scopes_wait(self) -> None:
+        self.assertLessEqual(await self.jobs_started_while_saves_wait(new_scopes=True, nested=True), 60)
+
+    async def test_the_failing_saves_of_several_scopes_leave_a_part_of_the_reserve(self) -> None:
+        await self.start_failing_saves([f"large-{i}" for i in range(10)])
+        self.assertLess(await self.seconds_of_small_job(), 1)
+        self.log.script = lambda kind, fields: GRANTED
         await self.want_all_done()
 
     async def runs_failing_open(self, key: str) -> bool:
@@ -323,3 +360,10 @@ class Overload(unittest.IsolatedAsyncioTestCase):
         await self.turn(asyncio.sleep(2))
         self.assertLess(await self.seconds_of_small_job(), 60)
         await self.want_all_done()
+
+    async def test_a_scope_that_fills_the_regular_slots_gets_none_of_the_reserve(self) -> None:
+        await self.start_failing_saves(["import"])
+        saving = set(self.log.keys("save"))
+        self.log.script = lambda kind, fields: GRANTED
+        await self.want_all_done()
+        self.assertEqual(len(saving), 32)
