@@ -483,10 +483,21 @@ func (d *description) problemResponse(kinds []*problem.Kind, examples object) ob
 	}
 
 	name := strings.Join(codes, "-")
+	if released, ok := releasedResponseNames[name]; ok {
+		name = released
+	}
 	if d.responses.get(name) == nil {
 		d.responses.add(name, response)
 	}
 	return obj("$ref", "#/components/responses/"+name)
+}
+
+// releasedResponseNames keeps the name of a shared response whose list of codes has changed. Client generators turn these
+// names into types, which programs may use.
+var releasedResponseNames = map[string]string{
+	"upgrade_pending-retired_node-different_disk-other_cluster-unreachable-change_pending-too_many_members-old_release": "" +
+		"upgrade_pending-retired_node-different_disk-other_cluster-unreachable-not_caught_up-no_vote-quorum_at_risk-" +
+		"change_pending-too_many_members-old_release-deliveries_held",
 }
 
 // problemHeaders returns the header fields that a response with one of these problems may have. All kinds have the same status.
