@@ -36,9 +36,9 @@ const (
 type intake struct {
 	mu            sync.Mutex
 	claims, saves line
-	lastChances   line // has no reserve, and uses respondedAt instead of movedAt
-	underWay      scopeCounts
-	unfinished    scopeCounts // the waiters, by slot.workScope
+	lastChances   line        // has no reserve, and uses respondedAt instead of movedAt
+	underWay      scopeCounts // counts the calls that have a slot
+	unfinished    scopeCounts // counts the waiting saves and nested claims, by slot.workScope
 	respondedAt   time.Time   // when the cluster last decided a call, or rejected an attempt with `busy`
 	reserveIsOpen bool        // some call has ended with such a response
 	peak          int         // the most claims that have waited since their line was last empty
@@ -60,8 +60,9 @@ func newIntake() *intake {
 
 // enterClaim waits for a claim's slot. After an error, the claim must not be sent.
 //
-// If the caller would run the work unprotected after that error, the claim gets a last chance, because only the cluster knows
-// whether the work has run before. That requires a response to some call during the wait, so an outage costs no extra time.
+// With FailOpen, that error would let the work run, although it may have run before. So the claim gets a last chance, which
+// means that it is sent after all. The exception is an outage: if the cluster has responded to no call since the claim
+// arrived, the claim fails without further delay.
 func (in *intake) enterClaim(ctx context.Context, r *claimRequest, timeout time.Duration) (slot, error) {
 	arrived := time.Now()
 	outerScope, nested := ctx.Value(underLock{}).(string)

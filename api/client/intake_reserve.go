@@ -29,8 +29,8 @@ func (counts scopeCounts) add(scope string, n int) {
 	}
 }
 
-// rejectedInReserve reports whether a claim must go back to the line. It has skipped saves that keep the cluster busy, and may
-// still succeed after them.
+// rejectedInReserve reports whether a claim must go back to the line. For example, an order overtakes an import, whose saves
+// make the cluster reject all new claims. The order can still succeed if it waits until those saves are done.
 func (in *intake) rejectedInReserve(s slot, err error) bool {
 	return s.budget == &in.claims.reserve && CodeOf(err) == codeBusy
 }

@@ -69,7 +69,7 @@ export class Intake {
    * enterLastChance is for a claim whose caller would run the work unprotected, because enterClaim has failed with the error shed.
    * Only the cluster knows whether that work has run before.
    *
-   * It requires a response to some call since the claim has arrived, so an outage costs no extra time.
+   * If the cluster has responded to no call since the claim arrived, it is probably down, and the claim fails without further delay.
    */
   enterLastChance(scope: string, shed: unknown, arrivedAt: number, timeoutMs: number, signal?: Signal): Slot | Promise<Slot> {
     const slot = this.#lastChances.newSlot(1, scope)

@@ -171,7 +171,7 @@ export class Transport {
       cancelTimer?.()
       intake.leave(slot, ending)
     }
-    // The claim has skipped saves that keep the cluster busy, and may still succeed after them.
+    // The cluster may be busy with the saves that this claim has overtaken, so the claim now waits behind them.
     return this.#passIntake(call, scope, timeoutMs, true)
   }
 

@@ -216,7 +216,7 @@ class Owner:
         try:
             response, sent = yield from operation.reply()
         except SyllectaError as error:
-            # Such a claim has skipped saves that keep the cluster busy, and may still succeed after them.
+            # The cluster may be busy with the saves that this claim has overtaken, so the claim now waits behind them.
             rejected_in_reserve = operation.tried_reserve and not rejected
             if rejected_in_reserve and not operation.unwanted:
                 return (yield from self._claim(0, adopted_fingerprint, operation))

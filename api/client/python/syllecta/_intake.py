@@ -139,8 +139,8 @@ class Intake:
     def _give_up(self, line: Line, operation: Operation, error: Unavailable) -> None:
         """Fails a waiting operation, unless it is a claim whose caller would then run the work unprotected.
 
-        Only the cluster knows whether that work has run before, so such a claim gets a last chance. That requires a response to
-        some operation during the wait, so an outage costs no extra time.
+        Only the cluster knows whether that work has run before, so such a claim gets a last chance. But if the cluster has
+        responded to no operation since the claim arrived, it is probably down, and the claim fails without further delay.
         """
         arrived_at = line.queue_of(operation)[operation]
         self._remove(line, operation)

@@ -44,7 +44,7 @@ class Reserve:
 
     def next_in(self, line: Line) -> Operation | None:
         """Returns the waiting operation that gets a slot, if any. The scope with the fewest waiting operations goes first."""
-        if len(line.by_scope) > MAX_SCANNED_SCOPES or line.reserve.free <= 1:
+        if len(line.by_scope) > MAX_SCANNED_SCOPES:
             return None
         firsts = (next(iter(queue)) for queue in sorted(line.by_scope.values(), key=len))
         return next((operation for operation in firsts if self.admits(line, operation)), None)
