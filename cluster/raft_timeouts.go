@@ -30,11 +30,17 @@ type starvation struct {
 	metrics *metrics
 	raft    *raft.Raft // set before watch
 	losses  lostLeaderships
+	backoff electionBackoff
 	// configuring is Node.configuring. Raft replaces all reloadable settings at once, so concurrent changes would undo each other.
 	configuring *sync.Mutex
 
-	mu   sync.Mutex // guards last
+	serves func() bool // reports whether this node leads, and has committed the first entry of its term
+
+	mu   sync.Mutex // guards the fields below
 	last time.Time  // when the process was last late by more than half an election timeout
+	// wonAt is when this node last won an election, and wonWith is the election timeout that it had then.
+	wonAt   time.Time
+	wonWith time.Duration
 }
 
 func (s *starvation) note(now time.Time) {
@@ -54,6 +60,9 @@ func (s *starvation) isStarved() bool {
 func (s *starvation) watch(ctx context.Context) {
 	ticker := time.NewTicker(starvationProbeEvery)
 	defer ticker.Stop()
+	observer := raft.NewObserver(nil, false, s.noteVictory)
+	s.raft.RegisterObserver(observer)
+	defer s.raft.DeregisterObserver(observer)
 	patient := false
 	before := time.Now()
 	for {
@@ -82,7 +91,22 @@ func (s *starvation) watch(ctx context.Context) {
 	}
 }
 
-// electionTimeout returns the current election timeout.
+// noteVictory restores the normal timeouts when this node wins an election. It is the filter of an observer, so raft calls it
+// before it starts to send heartbeats. If the next probe restored them, the first heartbeat would be a tenth of the long timeout
+// away, and the leader's lease could end first. noteVictory returns false, because the observer has no channel.
+func (s *starvation) noteVictory(o *raft.Observation) bool {
+	if state, ok := o.Data.(raft.RaftState); !ok || state != raft.Leader {
+		return false
+	}
+	s.mu.Lock()
+	s.wonAt = time.Now()
+	s.wonWith = s.raft.ReloadableConfig().ElectionTimeout
+	s.mu.Unlock()
+	s.adaptTimeouts()
+	return false
+}
+
+// electionTimeout returns the timeout for reads, transfers and the grace of leases. Failed elections do not lengthen it.
 func (s *starvation) electionTimeout() time.Duration {
 	if s.isStarved() {
 		return starvedBackoff * s.cfg.electionTimeout()
@@ -90,34 +114,73 @@ func (s *starvation) electionTimeout() time.Duration {
 	return s.cfg.electionTimeout()
 }
 
-// adaptTimeouts sets raft's timeouts: longer ones while the process is starved or keeps losing its leadership, and otherwise
-// the normal ones. A leader always uses the normal timeouts, because longer ones would make it send heartbeats less often.
+// adaptTimeouts sets raft's timeouts, and logs if elections keep failing.
 func (s *starvation) adaptTimeouts() {
-	heartbeat := s.cfg.heartbeatTimeout()
-	election := s.cfg.electionTimeout()
-	holdsBack := s.isStarved() || s.losses.shouldYield()
-	if holdsBack && s.raft.State() != raft.Leader {
-		heartbeat *= starvedBackoff
-		election *= starvedBackoff
-	}
-	s.configuring.Lock()
-	defer s.configuring.Unlock()
-	c := s.raft.ReloadableConfig()
-	if c.HeartbeatTimeout == heartbeat {
-		return
-	}
-	c.HeartbeatTimeout = heartbeat
-	c.ElectionTimeout = election
-	if err := s.raft.ReloadConfig(c); err != nil {
+	leaderlessTerms, rose, err := s.setTimeouts()
+	if err != nil {
 		s.log.Error("cannot change raft's timeouts", "error", err)
+	}
+	if rose && leaderlessTerms >= warnAtLeaderlessTerms {
+		s.log.Warn("elections keep failing; increasing the Raft timeouts until there is a leader",
+			"failedElections", leaderlessTerms-1,
+			"diskWriteMs", s.backoff.lastWrite().Milliseconds(),
+			"electionTimeoutMs", s.raft.ReloadableConfig().ElectionTimeout.Milliseconds())
 	}
 }
 
-// patience returns how long a leader treats silent followers as alive. It returns 0 if the process is not starved, and then
-// only raft's own leader lease timeout applies.
-func (s *starvation) patience() time.Duration {
-	if s.isStarved() {
-		return starvedPatience * s.cfg.heartbeatTimeout()
+// setTimeouts gives raft longer timeouts while the process is starved, keeps losing its leadership, or sees elections fail.
+// Otherwise it sets the normal ones. A leader always uses the normal timeouts, because longer ones would make it send
+// heartbeats less often. setTimeouts returns the results of electionBackoff.observe.
+func (s *starvation) setTimeouts() (leaderlessTerms int, rose bool, err error) {
+	// Raft's state is read under the lock, so that a probe cannot overwrite the timeouts of noteVictory with outdated ones.
+	s.configuring.Lock()
+	defer s.configuring.Unlock()
+	leads := s.raft.State() == raft.Leader
+	leaderlessTerms, rose = s.backoff.observe(s.raft.CurrentTerm(), leads || s.hearsLeader())
+
+	heartbeat := s.cfg.heartbeatTimeout()
+	election := s.cfg.electionTimeout()
+	holdsBack := s.isStarved() || s.losses.shouldYield()
+	if holdsBack && !leads {
+		heartbeat *= starvedBackoff
+		election *= starvedBackoff
 	}
-	return 0
+	current := s.raft.ReloadableConfig()
+	wanted := current
+	wanted.HeartbeatTimeout = s.backoff.lengthen(heartbeat, leaderlessTerms)
+	wanted.ElectionTimeout = s.backoff.lengthen(election, leaderlessTerms)
+	if wanted != current {
+		err = s.raft.ReloadConfig(wanted)
+	}
+	return leaderlessTerms, rose, err
+}
+
+// hearsLeader reports whether this node follows a leader, and has heard from it within the normal timeout. Knowing the leader is
+// not enough to end a backoff: raft applies a shorter timeout at once, and would call an election if the last contact is older.
+func (s *starvation) hearsLeader() bool {
+	_, leader := s.raft.LeaderWithID()
+	return leader != "" && time.Since(s.raft.LastContact()) < s.cfg.heartbeatTimeout()
+}
+
+// patience returns how long a leader treats silent followers as alive. If it returns 0, only raft's own leader lease timeout
+// applies.
+func (s *starvation) patience() time.Duration {
+	patience := s.newLeaderPatience()
+	if s.isStarved() {
+		return max(patience, starvedPatience*s.cfg.heartbeatTimeout())
+	}
+	return patience
+}
+
+// newLeaderPatience returns the timeout with which this node won its election, until it serves or that timeout has passed.
+// Meanwhile, the followers may still be saving their terms and votes, and cannot respond to heartbeats.
+func (s *starvation) newLeaderPatience() time.Duration {
+	s.mu.Lock()
+	wonAt := s.wonAt
+	wonWith := s.wonWith
+	s.mu.Unlock()
+	if time.Since(wonAt) >= wonWith || s.serves() {
+		return 0
+	}
+	return wonWith
 }

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -102,6 +103,7 @@ type simNode struct {
 	limit   int                  // Config.MaxFeatureLevel
 	epoch   uint64               // of its state when it last ended
 	leaving bool                 // it is being removed
+	logger  *slog.Logger         // for its next start; nil discards the log
 	// onSnapshot is called before a snapshot is written.
 	onSnapshot atomic.Pointer[func(index uint64)]
 	// memory is what it measures. If that is nil at its start, it measures nothing.
@@ -215,7 +217,7 @@ func (c *simCluster) config(s *simNode) Config {
 	if s.memory.Load() != nil {
 		cfg.Memory = func() Memory { return *s.memory.Load() }
 	}
-	cfg.Logger = slog.New(slog.DiscardHandler)
+	cfg.Logger = cmp.Or(s.logger, slog.New(slog.DiscardHandler))
 	if *simLog {
 		cfg.Logger = slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	}

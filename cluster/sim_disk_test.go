@@ -18,6 +18,8 @@ type simDisk struct {
 	logstore.Store
 	flush atomic.Int64 // nanoseconds
 	rests atomic.Int64 // how often it was to note where it ends
+	// slowVotes makes a write of a term or a vote flush twice, as it does in both real stores.
+	slowVotes atomic.Bool
 
 	slowEvery atomic.Int64 // if set, only one of so many writes takes the time in the field flush
 	writes    atomic.Int64
@@ -64,6 +66,13 @@ func (d *simDisk) write() {
 	time.Sleep(took)
 }
 
+func (d *simDisk) writeState() {
+	d.write()
+	if d.slowVotes.Load() {
+		d.write()
+	}
+}
+
 // StoreLogs implements raft.LogStore.
 func (d *simDisk) StoreLogs(logs []*raft.Log) error {
 	d.write()
@@ -86,13 +95,13 @@ func (d *simDisk) StoreLogs(logs []*raft.Log) error {
 
 // Set implements raft.StableStore.
 func (d *simDisk) Set(key, value []byte) error {
-	d.write()
+	d.writeState()
 	return d.Store.Set(key, value)
 }
 
 // SetUint64 implements raft.StableStore.
 func (d *simDisk) SetUint64(key []byte, value uint64) error {
-	d.write()
+	d.writeState()
 	return d.Store.SetUint64(key, value)
 }
 

@@ -44,6 +44,16 @@ type simNet struct {
 	late     time.Duration // what every fourth message may take
 	random   *rand.Rand
 	sent     func(command any) // is shown what each raft asks of another
+
+	// realTimeouts makes a node wait as long for a response as a real one does. A vote on a slow disk needs that time.
+	realTimeouts atomic.Bool
+}
+
+func (n *simNet) raftTimeout() time.Duration {
+	if n.realTimeouts.Load() {
+		return raftIOTimeout
+	}
+	return simRaftTimeout
 }
 
 type simLink struct{ from, to raft.ServerAddress }
@@ -385,7 +395,7 @@ func (e *simEnd) AppendEntries(_ raft.ServerID, to raft.ServerAddress,
 		<-stuck.freed
 		return errSimLost
 	}
-	answer, err := e.ask(to, cloneAppend(request), nil, simRaftTimeout)
+	answer, err := e.ask(to, cloneAppend(request), nil, e.net.raftTimeout())
 	return copyAnswer(reply, answer, err)
 }
 
@@ -415,14 +425,14 @@ func cloneAppend(request *raft.AppendEntriesRequest) *raft.AppendEntriesRequest 
 // RequestVote implements raft.Transport.
 func (e *simEnd) RequestVote(_ raft.ServerID, to raft.ServerAddress,
 	request *raft.RequestVoteRequest, reply *raft.RequestVoteResponse) error {
-	answer, err := e.ask(to, clone(request), nil, simRaftTimeout)
+	answer, err := e.ask(to, clone(request), nil, e.net.raftTimeout())
 	return copyAnswer(reply, answer, err)
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (e *simEnd) RequestPreVote(_ raft.ServerID, to raft.ServerAddress,
 	request *raft.RequestPreVoteRequest, reply *raft.RequestPreVoteResponse) error {
-	answer, err := e.ask(to, clone(request), nil, simRaftTimeout)
+	answer, err := e.ask(to, clone(request), nil, e.net.raftTimeout())
 	return copyAnswer(reply, answer, err)
 }
 
@@ -441,7 +451,7 @@ func (e *simEnd) InstallSnapshot(_ raft.ServerID, to raft.ServerAddress,
 // TimeoutNow implements raft.Transport.
 func (e *simEnd) TimeoutNow(_ raft.ServerID, to raft.ServerAddress,
 	request *raft.TimeoutNowRequest, reply *raft.TimeoutNowResponse) error {
-	answer, err := e.ask(to, clone(request), nil, simRaftTimeout)
+	answer, err := e.ask(to, clone(request), nil, e.net.raftTimeout())
 	return copyAnswer(reply, answer, err)
 }
 

@@ -28,6 +28,8 @@ type Guard struct {
 	Fatal func(error)
 	// Observe receives the duration of each write of entries. It may be nil.
 	Observe func(time.Duration)
+	// ObserveState receives the duration of each write of a term or a vote. It may be nil.
+	ObserveState func(time.Duration)
 	// FreeSpace is called when a write finds the disk full, and the write is then repeated once. If FreeSpace is nil, no
 	// write is repeated.
 	FreeSpace func()
@@ -269,9 +271,18 @@ type Stable struct {
 	stable raft.StableStore
 }
 
+func (s *Stable) writeState(do func() error) error {
+	began := time.Now()
+	err := s.write("write raft's state", do)
+	if s.guard.ObserveState != nil {
+		s.guard.ObserveState(time.Since(began))
+	}
+	return err
+}
+
 // Set implements raft.StableStore.
 func (s *Stable) Set(key, value []byte) error {
-	return s.write("write raft's state", func() error { return s.stable.Set(key, value) })
+	return s.writeState(func() error { return s.stable.Set(key, value) })
 }
 
 // Get implements raft.StableStore.
@@ -287,7 +298,7 @@ func (s *Stable) Get(key []byte) ([]byte, error) {
 
 // SetUint64 implements raft.StableStore.
 func (s *Stable) SetUint64(key []byte, value uint64) error {
-	return s.write("write raft's state", func() error { return s.stable.SetUint64(key, value) })
+	return s.writeState(func() error { return s.stable.SetUint64(key, value) })
 }
 
 // GetUint64 implements raft.StableStore.

@@ -19,6 +19,8 @@ const maxUnanswered = 4
 // responses that have arrived. Without the patience it would step down needlessly, and probably win the next election. The
 // patience does not endanger reads, since they do not rely on the lease (see confirmTerm in package cluster).
 //
+// A new leader needs patience, too. On slow disks, its first heartbeats wait while the followers save their terms and votes.
+//
 // mu guards byID and the fields of each contact. It is not held while a heartbeat is sent.
 type contacts struct {
 	mu     sync.Mutex
@@ -28,6 +30,7 @@ type contacts struct {
 
 // contact is the state of the heartbeats to one follower.
 type contact struct {
+	term     uint64    // of the latest heartbeat
 	answered time.Time // when the follower last accepted a heartbeat
 	inFlight int       // the heartbeats in the background; at most maxUnanswered
 }
@@ -35,12 +38,17 @@ type contact struct {
 // heartbeat sends a heartbeat to a follower by calling the function ask. If the follower has accepted an earlier heartbeat
 // within the patience, this method reports success immediately, and calls ask in the background. It skips that call if
 // maxUnanswered heartbeats are already in flight.
-func (c *contacts) heartbeat(id raft.ServerID, patience time.Duration, ask func() (ok bool, err error)) (ok bool, err error) {
+func (c *contacts) heartbeat(id raft.ServerID, term uint64, patience time.Duration,
+	ask func() (ok bool, err error)) (ok bool, err error) {
 	c.mu.Lock()
 	to := c.byID[id]
 	if to == nil {
-		to = &contact{answered: time.Now()} // raft, too, first assumes that a follower is alive
+		to = &contact{}
 		c.byID[id] = to
+	}
+	if term > to.term {
+		to.term = term
+		to.answered = time.Now() // raft, too, begins each term by assuming that a follower is alive
 	}
 	alive := time.Since(to.answered) < patience
 	begin := alive && to.inFlight < maxUnanswered

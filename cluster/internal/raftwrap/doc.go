@@ -15,6 +15,12 @@
 //   - The leader's lease cannot change at run time, so a leader that gets too little CPU time steps down although its
 //     followers respond.
 //     (contacts.go, contacts: TestSimStrainedLeader)
+//   - The timeouts of an election are fixed, so no candidate wins if saving a vote takes longer.
+//     (cluster/raft_backoff.go, electionBackoff: TestSimSlowVotes, TestSimBackoffEnds, TestSimPartitionCausesNoBackoff)
+//   - A new leader's lease starts while its followers may still be saving their votes.
+//     (cluster/raft_timeouts.go, newLeaderPatience: TestSimNewLeaderOutlastsItsLease)
+//   - A node grants a pre-vote for a term in which it has already voted, which splits the vote.
+//     (elections.go, preVote: TestLatePreVoteIsDeniedOnce)
 //   - During a transfer of leadership, raft refuses writes while the successor catches up. A second transfer can block for
 //     ever (hashicorp/raft #696).
 //     (cluster/leader_transfer.go, askToLead: TestSimTransferCostsOneTimeout, TestSimTransferLeavesNothingBehind)

@@ -1,6 +1,7 @@
 package raftwrap
 
 import (
+	"context"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -44,4 +45,36 @@ func (t *Transport) pastStaleConns(send func() error) error {
 		err = send()
 	}
 	return err
+}
+
+// latePreVotes holds, for each candidate, the last term for which preVote has denied it. Only Run uses it.
+type latePreVotes map[raft.ServerID]uint64
+
+// preVote returns raft's response to a request for a pre-vote, but denies a request for a term that has already begun here.
+//
+// Raft (1.8.0) grants such a request, although this node has usually voted in that term. The second candidate then votes for
+// itself, and the vote is split. On slow disks that happens in most elections, because the first candidate saves its term and
+// its vote before it asks the others, and they time out meanwhile.
+//
+// Each candidate is denied only once in a term. A denial does not raise the candidate's term, so otherwise the only node that
+// can win might stay one term behind forever.
+func (t *Transport) preVote(ctx context.Context, request *raft.RequestPreVoteRequest, late latePreVotes) (any, error) {
+	responses := make(chan raft.RPCResponse, 1)
+	select {
+	case t.passed <- raft.RPC{Command: request, RespChan: responses}:
+	case <-ctx.Done():
+		return nil, raft.ErrTransportShutdown
+	}
+	// Raft has taken the request, and writes nothing for a pre-vote, so it responds at once.
+	result := <-responses
+	response, ok := result.Response.(*raft.RequestPreVoteResponse)
+	if !ok || !response.Granted {
+		return result.Response, result.Error
+	}
+	candidate := raft.ServerID(request.ID)
+	if t.term() >= request.Term && late[candidate] != request.Term {
+		late[candidate] = request.Term
+		response.Granted = false
+	}
+	return response, result.Error
 }

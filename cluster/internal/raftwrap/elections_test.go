@@ -5,6 +5,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 func TestStaleRequestsAreRepeatedOnlyInTime(t *testing.T) {
@@ -38,4 +40,39 @@ func TestStaleRequestsAreRepeatedOnlyInTime(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestLatePreVoteIsDeniedOnce asks a candidate for pre-votes while it waits for its own votes.
+func TestLatePreVoteIsDeniedOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		voters, watched := newVoters()
+		defer close(voters.arrive)
+		watched.Attach(startRaft(t, watched, "n0", "n1", "n2"))
+		term := <-voters.asked
+		synctest.Wait()
+
+		late := latePreVotes{}
+		for _, step := range []struct {
+			name      string
+			candidate string
+			term      uint64
+			want      bool
+		}{
+			{"the term that has begun", "n1", term, false},
+			{"the same request again", "n1", term, true},
+			{"another candidate", "n2", term, false},
+			{"the next term", "n1", term + 1, true},
+		} {
+			header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(step.candidate), Addr: []byte(step.candidate)}
+			request := &raft.RequestPreVoteRequest{RPCHeader: header, Term: step.term, LastLogIndex: 1, LastLogTerm: 1}
+			response, err := watched.preVote(t.Context(), request, late)
+			if err != nil {
+				t.Fatalf("%s: %v", step.name, err)
+			}
+			if got := response.(*raft.RequestPreVoteResponse).Granted; got != step.want {
+				t.Errorf("%s: granted = %t, want %t", step.name, got, step.want)
+			}
+		}
+	})
 }

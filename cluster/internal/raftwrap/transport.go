@@ -119,7 +119,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	if patience == 0 || !IsHeartbeat(request) {
 		return t.send(id, to, request, reply)
 	}
-	ok, err := t.contacts.heartbeat(id, patience, func() (bool, error) {
+	ok, err := t.contacts.heartbeat(id, request.Term, patience, func() (bool, error) {
 		var r raft.AppendEntriesResponse
 		err := t.send(id, to, request, &r)
 		return r.Success, err
@@ -239,6 +239,7 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.passed }
 func (t *Transport) Run(ctx context.Context, see func(*raft.RPC) error, answer func(*raft.RPC) bool) {
 	defer close(t.done)
 	steps := replay{maxSilence: t.moment}
+	late := latePreVotes{}
 	for {
 		rpc, ok := t.receive(ctx, &steps)
 		if !ok {
@@ -257,6 +258,10 @@ func (t *Transport) Run(ctx context.Context, see func(*raft.RPC) error, answer f
 		t.notePlannedElection(rpc.Command)
 		if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 			rpc.Command = steps.limit(request, t.committed())
+		}
+		if request, ok := rpc.Command.(*raft.RequestPreVoteRequest); ok {
+			rpc.Respond(t.preVote(ctx, request, late))
+			continue
 		}
 		select {
 		case t.passed <- rpc:

@@ -302,7 +302,7 @@ func (n *Node) table() []setting {
 			"idle timeout of a Backoffice session, measured from the last click", &n.API.SessionIdle)),
 
 		equal(valueOf(&n.Cluster.RaftMultiplier), integer("raft-multiplier", "factor", 1, 1, cluster.MaxRaftMultiplier,
-			"factor by which all Raft timeouts are multiplied; increase it for slow disks or congested networks", &n.Cluster.RaftMultiplier)),
+			"factor by which all Raft timeouts are multiplied; increase it for slow networks or machines that stall", &n.Cluster.RaftMultiplier)),
 		integer("snapshot-threshold", "entries", cluster.DefaultSnapshotThreshold, 16, 100_000_000, "number of log entries between snapshots",
 			&n.Cluster.SnapshotThreshold),
 		duration("scrub-after", cluster.DefaultScrubAfter, time.Second, 30*24*time.Hour,
