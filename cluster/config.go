@@ -120,6 +120,7 @@ type Config struct {
 	segmentBytes int
 	logBytes     int64
 	rowsInMemory bool // for simulations, which Pebble would slow down
+	noBackoff    bool // for simulations: failed elections do not lengthen the timeouts, as in 0.12.0
 	// featureLevel defaults to fsm.FeatureLevel. Tests of upgrades raise it, so that the node acts like a later release.
 	featureLevel  uint32
 	StoreDeadline time.Duration // a store call that takes longer ends the process

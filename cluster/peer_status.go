@@ -252,6 +252,11 @@ func (p *peers) fresh() []peerStatus {
 	return all
 }
 
+// allBackOff reports whether every voter that responds lengthens its timeouts after failed elections.
+func (p *peers) allBackOff() bool {
+	return !slices.ContainsFunc(p.fresh(), func(h peerStatus) bool { return !h.reply.BacksOff })
+}
+
 // introduce returns this node's status for its peers.
 func (p *peers) introduce() PingReply {
 	clock, clockTerm := p.state.clock.reading()
@@ -278,6 +283,7 @@ func (p *peers) introduce() PingReply {
 		Behind:      p.state.behind(),
 		Strained:    p.starvation.isStarved(),
 		Draining:    p.clusterView.draining.Load(),
+		BacksOff:    !p.cfg.noBackoff,
 		Contact:     -1,
 		DiskID:      p.handshake.diskID,
 		Feature:     p.cfg.offeredLevel(),

@@ -34,7 +34,8 @@ type starvation struct {
 	// configuring is Node.configuring. Raft replaces all reloadable settings at once, so concurrent changes would undo each other.
 	configuring *sync.Mutex
 
-	serves func() bool // reports whether this node leads, and has committed the first entry of its term
+	serves       func() bool // reports whether this node leads, and has committed the first entry of its term
+	peersBackOff func() bool // peers.allBackOff; set before watch
 
 	mu   sync.Mutex // guards the fields below
 	last time.Time  // when the process was last late by more than half an election timeout
@@ -121,7 +122,7 @@ func (s *starvation) adaptTimeouts() {
 		s.log.Error("cannot change raft's timeouts", "error", err)
 	}
 	if rose && leaderlessTerms >= warnAtLeaderlessTerms {
-		s.log.Warn("elections keep failing; increasing the Raft timeouts until there is a leader",
+		s.log.Warn("elections keep failing; check whether the disks are slow",
 			"failedElections", leaderlessTerms-1,
 			"diskWriteMs", s.backoff.lastWrite().Milliseconds(),
 			"electionTimeoutMs", s.raft.ReloadableConfig().ElectionTimeout.Milliseconds())
@@ -136,7 +137,9 @@ func (s *starvation) setTimeouts() (leaderlessTerms int, rose bool, err error) {
 	s.configuring.Lock()
 	defer s.configuring.Unlock()
 	leads := s.raft.State() == raft.Leader
-	leaderlessTerms, rose = s.backoff.observe(s.raft.CurrentTerm(), leads || s.hearsLeader())
+	if !s.cfg.noBackoff {
+		leaderlessTerms, rose = s.backoff.observe(s.raft.CurrentTerm(), leads || s.hearsLeader())
+	}
 
 	heartbeat := s.cfg.heartbeatTimeout()
 	election := s.cfg.electionTimeout()
@@ -145,10 +148,16 @@ func (s *starvation) setTimeouts() (leaderlessTerms int, rose bool, err error) {
 		heartbeat *= starvedBackoff
 		election *= starvedBackoff
 	}
+	// An older node keeps calling elections that it gives up too early. With longer timeouts, this node would keep voting for it,
+	// and never get its own turn.
+	if leaderlessTerms > 0 && s.peersBackOff() {
+		heartbeat = s.backoff.lengthen(heartbeat, leaderlessTerms)
+		election = s.backoff.lengthen(election, leaderlessTerms)
+	}
 	current := s.raft.ReloadableConfig()
 	wanted := current
-	wanted.HeartbeatTimeout = s.backoff.lengthen(heartbeat, leaderlessTerms)
-	wanted.ElectionTimeout = s.backoff.lengthen(election, leaderlessTerms)
+	wanted.HeartbeatTimeout = heartbeat
+	wanted.ElectionTimeout = election
 	if wanted != current {
 		err = s.raft.ReloadConfig(wanted)
 	}
