@@ -5,6 +5,7 @@
 package secretfile
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -37,7 +38,7 @@ type Reloaded[T any] struct {
 	current atomic.Pointer[T]
 
 	mu     sync.Mutex
-	stamps []fileStamp // taken just before current was loaded; nil after Invalidate
+	stamps []fileStamp // taken just before the last attempt to load; nil after Invalidate
 	failed string      // the error of the last attempt, or "" if it succeeded
 }
 
@@ -56,29 +57,32 @@ func NewReloaded[T any](load func() (T, error), paths ...string) (*Reloaded[T], 
 func (r *Reloaded[T]) Current() T { return *r.current.Load() }
 
 // Reload loads the files again if they have changed, and reports whether it has replaced the value. After a failure, the
-// next call tries again. If that call fails with the same error, it returns nil, so that the caller sees the error only
-// once.
+// next call tries again, because a certificate may have become valid meanwhile. If that call fails on the same files or with
+// the same error, it returns nil, so that the caller sees the error only once.
 func (r *Reloaded[T]) Reload() (changed bool, err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
 	// Take the stamps before reading, so that the next call notices a change during the read.
 	stamps := stampsOf(r.paths)
-	if r.failed == "" && slices.Equal(stamps, r.stamps) {
+	sameFiles := slices.Equal(stamps, r.stamps)
+	if sameFiles && r.failed == "" {
 		return false, nil
 	}
+	r.stamps = stamps
 	v, err := r.load()
 	if err != nil {
-		if err.Error() == r.failed {
+		// The text alone does not identify a failure: the error about an expired certificate contains the current time.
+		reported := sameFiles || err.Error() == r.failed
+		r.failed = err.Error()
+		if reported {
 			return false, nil
 		}
-		r.failed = err.Error()
 		return false, err
 	}
 
 	// If broken files were restored to their earlier content, this stores an equal value, which is harmless.
 	r.current.Store(&v)
-	r.stamps = stamps
 	r.failed = ""
 	return true, nil
 }
@@ -100,23 +104,35 @@ func (r *Reloaded[T]) Invalidate() {
 	r.failed = ""
 }
 
-// fileStamp is the metadata by which Reload detects that a file has changed.
+// fileStamp is what Reload compares to detect that a file has changed. The metadata is not enough, because tar gives a renewed
+// certificate from a bundle the same date and mode as the old one, and the size is often the same, too.
 type fileStamp struct {
 	modified time.Time
 	size     int64
 	mode     os.FileMode
+	digest   [sha256.Size]byte // of the content; zero if the file cannot be read
 }
 
-// stampsOf returns the stamps of the files. It follows symbolic links, because certificates are often replaced by swapping a
-// link to their directory. A missing file has the zero stamp.
 func stampsOf(paths []string) []fileStamp {
 	stamps := make([]fileStamp, len(paths))
 	for i, path := range paths {
-		if info, err := os.Stat(path); err == nil {
-			stamps[i] = fileStamp{info.ModTime(), info.Size(), info.Mode()}
-		}
+		stamps[i] = stampOf(path)
 	}
 	return stamps
+}
+
+// stampOf returns the stamp of a file. It follows symbolic links, because certificates are often replaced by swapping a
+// link to their directory. A missing file has the zero stamp.
+func stampOf(path string) fileStamp {
+	info, err := os.Stat(path)
+	if err != nil {
+		return fileStamp{}
+	}
+	stamp := fileStamp{modified: info.ModTime(), size: info.Size(), mode: info.Mode()}
+	if content, err := readLimited(path, allowPublic); err == nil {
+		stamp.digest = sha256.Sum256(content)
+	}
+	return stamp
 }
 
 // Read reads a secret of at most 256 KiB, and trims its lines. It refuses a file to which anybody but the owner has access.
