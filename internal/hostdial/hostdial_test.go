@@ -102,6 +102,23 @@ func TestLookups(t *testing.T) {
 	}
 }
 
+// If the servers of a search domain fail, Go reports "no such host" for a name that exists.
+func TestPeersKeepTheLastAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		notFound := reply{err: errNoSuchHost}
+		script, _ := scripted(t, notFound, reply{ips: oldIP}, notFound, reply{ips: newIP})
+		Peers.Resolve = script.Resolve
+		t.Cleanup(func() {
+			Peers.Resolve = nil
+			Peers.names = nil
+		})
+		wantLookup(t, Peers, notFound)
+		wantLookup(t, Peers, reply{ips: oldIP})
+		wantLookup(t, Peers, reply{ips: oldIP})
+		wantLookup(t, Peers, reply{ips: newIP})
+	})
+}
+
 func TestPatienceLastsUntilALookupExceedsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := reply{after: 700 * time.Millisecond, ips: newIP}

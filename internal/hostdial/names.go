@@ -32,12 +32,17 @@ type Names struct {
 	// an outdated address could succeed, and would then stay in use.
 	Patience time.Duration
 
+	// keepsMissing keeps the last answer even if a lookup returns "no such host". Go also reports that for a name that exists,
+	// if the servers of a search domain fail. A client must not set it, or it would keep sending its API key to the address of a
+	// deleted name.
+	keepsMissing bool
+
 	mu    sync.Mutex // guards names and their fields
 	names map[string]*name
 }
 
 // Peers has the names of the other nodes. Raft, gossip and forwarding share it, so that an answer to one of them serves all.
-var Peers = new(Names)
+var Peers = &Names{keepsMissing: true}
 
 // name is what is known about one host name.
 type name struct {
@@ -134,7 +139,7 @@ func (s *Names) ask(host string, n *name) {
 		ips, err := s.resolve(host)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		n.record(began, ips, err)
+		n.record(began, ips, err, s.isAnswer(err))
 	}()
 }
 
@@ -161,15 +166,22 @@ func System(ctx context.Context, host string) ([]net.IPAddr, error) {
 	return resolver.LookupIPAddr(ctx, host)
 }
 
-// record stores the outcome of a lookup, unless a newer lookup has overtaken it. "No such host" is an answer, too.
-func (n *name) record(began time.Time, ips []net.IPAddr, err error) {
+// isAnswer reports whether a lookup that ended with err replaces the last answer.
+func (s *Names) isAnswer(err error) bool {
+	if dnsErr, ok := errors.AsType[*net.DNSError](err); ok && dnsErr.IsNotFound {
+		return !s.keepsMissing
+	}
+	return err == nil
+}
+
+// record stores the outcome of a lookup, unless a newer lookup has overtaken it.
+func (n *name) record(began time.Time, ips []net.IPAddr, err error, answered bool) {
 	if began.Before(n.current) {
 		return
 	}
 	n.err = err
 	n.took = time.Since(began)
-	dnsErr, _ := errors.AsType[*net.DNSError](err)
-	if answered := err == nil || (dnsErr != nil && dnsErr.IsNotFound); answered {
+	if answered {
 		n.ips = ips
 		n.current = began
 	}
