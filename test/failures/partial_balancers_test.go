@@ -78,27 +78,32 @@ func TestBalancersWithSlowCluster(t *testing.T) {
 func TestBalancersDuringRestarts(t *testing.T) {
 	testcluster.Nightly(t)
 	const downtime = 5 * time.Second // long enough for HAProxy to drop the node
-	for name, restart := range map[string]func(*service, *harness.Node){
-		"rolling restart": func(_ *service, n *harness.Node) {
-			n.Terminate()
-			time.Sleep(downtime)
-			n.Restart()
+	for name, restartAll := range map[string]func(*service){
+		"rolling restart": func(s *service) {
+			stopPlainJobs := s.haproxy.startPlainJobs()
+			for _, n := range append(s.c.Followers(), s.c.Leader()) {
+				n.Terminate()
+				time.Sleep(downtime)
+				n.Restart()
+			}
+			stopPlainJobs()
+			s.haproxy.wantNoPlainJobFailed()
 		},
-		"elections": func(s *service, _ *harness.Node) {
-			s.awaitReadyNodes(3)
-			leader := s.c.Leader()
-			leader.Kill()
-			s.awaitReadyNodes(2)
-			leader.Restart()
+		"elections": func(s *service) {
+			for range s.c.Nodes {
+				s.awaitReadyNodes(3)
+				leader := s.c.Leader()
+				leader.Kill()
+				s.awaitReadyNodes(2)
+				leader.Restart()
+			}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newBalancedService(t, killed)
 			outages := s.haproxy.Outages()
 			s.brokenAt = time.Now()
-			for _, n := range s.c.Nodes {
-				restart(s, n)
-			}
+			restartAll(s)
 			s.awaitReadyNodes(3)
 			s.stopCallers(s.brokenAt)
 			if got := s.haproxy.Outages() - outages; got != 0 {

@@ -28,7 +28,7 @@ type entrance struct {
 	stop               func() // waits for the requests in progress
 
 	mu   sync.Mutex
-	jobs jobList // that have succeeded or failed; read them only after stop
+	jobs jobList // that have succeeded or failed; read them only under mu, or after stop
 }
 
 // planBalancers gives the nodes certificates and the manual's settings.

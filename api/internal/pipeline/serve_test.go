@@ -3,6 +3,7 @@ package pipeline_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -38,6 +40,34 @@ func TestServeDrains(t *testing.T) {
 	if _, err := net.Dial("tcp", v.Addr); err == nil {
 		t.Error("still listening")
 	}
+}
+
+// A busy machine may use up the half second that the connection has for its request, so the test has several attempts.
+func TestServeRespondsOnAcceptedConnection(t *testing.T) {
+	t.Parallel()
+	const request = "GET /livez HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n"
+	const attempts = 10
+	for range attempts {
+		v := apitest.Serve(t, apitest.NewServer(t, nil, nil))
+		conn := assert.MustGet(net.Dial("tcp", v.Addr))
+		defer conn.Close()
+		v.Raw(t, request) // the server accepts connections in order, so it has now accepted conn
+		v.Stop()
+		testcluster.Eventually(t, "the port is closed", func() bool {
+			probe, err := net.Dial("tcp", v.Addr)
+			if err == nil {
+				probe.Close()
+			}
+			return err != nil
+		})
+		fmt.Fprint(conn, request)
+		got, _ := io.ReadAll(conn)
+		assert.Must(t, <-v.Done)
+		if strings.HasPrefix(string(got), "HTTP/1.1 200") {
+			return
+		}
+	}
+	t.Errorf("a request after the port was closed got no response in %d attempts", attempts)
 }
 
 func TestServeFails(t *testing.T) {

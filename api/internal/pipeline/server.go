@@ -26,6 +26,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/headerlimit"
+	"github.com/syllecta/syllecta/internal/httpport"
 )
 
 // Bounds of a connection.
@@ -154,17 +155,15 @@ func (s *Server) Drain() { s.startDraining() }
 // It closes l, and may be called once.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	hs := s.httpServer()
-	failed := make(chan error, 1)
-	go func() { failed <- s.serve(hs, s.limitConnections(l)) }()
+	port := httpport.Open(hs, s.limitConnections(l), func(l net.Listener) error { return s.serve(hs, l) })
 	select {
-	case err := <-failed:
+	case <-port.Done():
 		s.cancelBase()
-		return fmt.Errorf("serving HTTP on %s: %w", l.Addr(), err)
+		return fmt.Errorf("serving HTTP on %s: %w", l.Addr(), port.Err())
 	case <-ctx.Done():
 	}
 	s.Drain()
-	err := s.shutdown(hs)
-	<-failed // http.ErrServerClosed
+	err := s.shutdown(hs, port)
 	s.forwarder.CloseIdleConnections()
 	return err
 }
@@ -187,10 +186,12 @@ func (s *Server) httpServer() *http.Server {
 	})
 }
 
-// shutdown waits up to drainGrace for the requests in flight to finish, and cancels those that are left. It then waits up to
-// cancelGrace, and closes the remaining connections.
-func (s *Server) shutdown(hs *http.Server) error {
-	for _, grace := range []time.Duration{drainGrace, cancelGrace} {
+// shutdown closes the port, waits up to drainGrace for the requests in flight to finish, and cancels those that are left. It then
+// waits up to cancelGrace, and closes the remaining connections.
+func (s *Server) shutdown(hs *http.Server, port *httpport.Port) error {
+	drainEnds := time.Now().Add(drainGrace)
+	port.Close(context.Background())
+	for _, grace := range []time.Duration{time.Until(drainEnds), cancelGrace} {
 		ctx, cancel := context.WithTimeout(context.Background(), grace)
 		err := hs.Shutdown(ctx)
 		cancel()

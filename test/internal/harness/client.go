@@ -113,6 +113,17 @@ var SharedHTTP = &http.Client{
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 }
 
+// connectingHTTP is like SharedHTTP, but opens a connection for each request.
+var connectingHTTP = &http.Client{
+	Transport: &http.Transport{
+		DialContext:        faults.Dial,
+		DialTLSContext:     dialTLS,
+		DisableKeepAlives:  true,
+		DisableCompression: true,
+	},
+	CheckRedirect: SharedHTTP.CheckRedirect,
+}
+
 // NewClient returns a client that follows no redirects.
 func NewClient(base, key string) *Client {
 	return &Client{Base: base, Key: key, Timeout: callTimeout, http: SharedHTTP}
@@ -123,6 +134,13 @@ func (c *Client) Following() *Client {
 	f := *c
 	f.follow = true
 	return &f
+}
+
+// WithoutKeepAlive returns a client that opens a connection for each request.
+func (c *Client) WithoutKeepAlive() *Client {
+	connecting := *c
+	connecting.http = connectingHTTP
+	return &connecting
 }
 
 // Call sends a request. The body may be nil. The parameter `fields` has header fields, as alternating names and values.

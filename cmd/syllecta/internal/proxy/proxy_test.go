@@ -536,6 +536,31 @@ func TestDrain(t *testing.T) {
 	}
 }
 
+// A busy machine may use up the half second that the connection has for its request, so the test has several attempts.
+func TestDrainRespondsOnAcceptedConnection(t *testing.T) {
+	t.Parallel()
+	const attempts = 10
+	for range attempts {
+		g := newRig(t, ok, nil)
+		conn := assert.MustGet(net.Dial("tcp", g.address))
+		defer conn.Close()
+		g.want(200, "GET /", "") // the proxy accepts connections in order, so it has now accepted conn
+		g.stop()
+		g.until("the closed port", func() bool {
+			probe, err := net.Dial("tcp", g.address)
+			if err == nil {
+				probe.Close()
+			}
+			return err != nil
+		})
+		fmt.Fprint(conn, "GET / HTTP/1.1\r\nHost: shop.example\r\n\r\n")
+		if got, _ := io.ReadAll(conn); bytes.HasPrefix(got, []byte("HTTP/1.1 200")) {
+			return
+		}
+	}
+	t.Errorf("a request after the port was closed got no response in %d attempts", attempts)
+}
+
 func TestDrainEnds(t *testing.T) {
 	t.Parallel()
 	g := newRig(t, func(w http.ResponseWriter, r *http.Request) {

@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/syllecta/syllecta/internal/headerlimit"
+	"github.com/syllecta/syllecta/internal/httpport"
 )
 
 const (
@@ -28,36 +29,39 @@ const (
 // Serve serves health checks and metrics on it.
 func (p *Proxy) Serve(ctx context.Context, callers, metrics net.Listener) error {
 	log := p.config.Logger
-	failed := make(chan error, 2)
-	start := func(l net.Listener, h http.Handler) *http.Server {
-		s := headerlimit.ByBytesOnly(&http.Server{
+	newServer := func(h http.Handler) *http.Server {
+		return headerlimit.ByBytesOnly(&http.Server{
 			Handler:           h,
 			ReadHeaderTimeout: headerTimeout,
 			IdleTimeout:       idleTimeout,
 			ErrorLog:          slog.NewLogLogger(log.Handler(), slog.LevelWarn),
 		})
-		go func() { failed <- fmt.Errorf("serving %s: %w", l.Addr(), s.Serve(l)) }()
-		return s
 	}
 
 	defer p.transport.CloseIdleConnections()
-	server := start(callers, p)
+	server := newServer(p)
+	port := httpport.Open(server, callers, server.Serve)
 	defer server.Close()
 	log.Info("proxy is listening", "address", callers.Addr().String(), "upstream", p.config.Upstream.String(), "scope", p.config.Scope)
+	metricsFailed := make(chan error, 1)
 	if metrics != nil {
-		metricsServer := start(metrics, p.health(ctx))
+		metricsServer := newServer(p.health(ctx))
+		go func() { metricsFailed <- metricsServer.Serve(metrics) }()
 		defer metricsServer.Close()
 		log.Info("serving health and metrics", "address", metrics.Addr().String())
 	}
 	select {
-	case err := <-failed:
-		return err
+	case <-port.Done():
+		return fmt.Errorf("serving %s: %w", callers.Addr(), port.Err())
+	case err := <-metricsFailed:
+		return fmt.Errorf("serving %s: %w", metrics.Addr(), err)
 	case <-ctx.Done():
 	}
 
 	log.Info("draining", "timeoutMs", p.config.DrainTimeout.Milliseconds())
 	drain, cancel := context.WithTimeout(context.WithoutCancel(ctx), p.config.DrainTimeout)
 	defer cancel()
+	port.Close(drain)
 	err := server.Shutdown(drain)
 	if errors.Is(err, context.DeadlineExceeded) {
 		log.Warn("aborting requests that are still in flight")
