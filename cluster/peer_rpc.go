@@ -73,7 +73,6 @@ type PingReply struct {
 	Behind   time.Duration
 	Strained bool // the node gets too little CPU time
 	Draining bool
-	BacksOff bool // failed elections lengthen the node's timeouts; false for a node of 0.12.0 or older
 	// Contact is the time since the node last heard from the leader. It is negative if the node never did.
 	Contact             time.Duration
 	DiskID              string

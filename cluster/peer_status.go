@@ -254,7 +254,7 @@ func (p *peers) fresh() []peerStatus {
 
 // allBackOff reports whether every voter that responds lengthens its timeouts after failed elections.
 func (p *peers) allBackOff() bool {
-	return !slices.ContainsFunc(p.fresh(), func(h peerStatus) bool { return !h.reply.BacksOff })
+	return !slices.ContainsFunc(p.fresh(), func(h peerStatus) bool { return !h.reply.Facts.BacksOff })
 }
 
 // introduce returns this node's status for its peers.
@@ -283,7 +283,6 @@ func (p *peers) introduce() PingReply {
 		Behind:      p.state.behind(),
 		Strained:    p.starvation.isStarved(),
 		Draining:    p.clusterView.draining.Load(),
-		BacksOff:    !p.cfg.noBackoff,
 		Contact:     -1,
 		DiskID:      p.handshake.diskID,
 		Feature:     p.cfg.offeredLevel(),
@@ -292,6 +291,7 @@ func (p *peers) introduce() PingReply {
 	}
 	reply.Facts.Task = p.snapshots.files.Task()
 	reply.Facts.Flushes = p.flushes.report()
+	reply.Facts.BacksOff = !p.cfg.noBackoff
 	reply.Facts.ScrubDueMs = p.snapshots.erasures.dueMs(p.cfg.ScrubAfter)
 	reply.DiskFree, reply.DiskTotal = p.disk.now()
 	if ago, ok := p.clusterView.lastContact(); ok {

@@ -67,6 +67,7 @@ type Facts struct {
 	UnusableFiles []string
 	StoreBytes    int64  // the size of the store of results and events
 	DeletionsWait string // why this leader has paused the running deletions; "" if they proceed
+	BacksOff      bool   // failed elections lengthen the node's timeouts; false for a node of 0.12.0 or older
 }
 
 // APIFacts is the part of Facts that only the node's API knows.
