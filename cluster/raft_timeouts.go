@@ -39,7 +39,8 @@ type starvation struct {
 
 	mu   sync.Mutex // guards the fields below
 	last time.Time  // when the process was last late by more than half an election timeout
-	// wonAt is when this node last won an election, and wonWith is the election timeout that it had then.
+	// wonTerm is the last term that this node has won, at the time wonAt. wonWith is the election timeout that it had then.
+	wonTerm uint64
 	wonAt   time.Time
 	wonWith time.Duration
 }
@@ -61,7 +62,7 @@ func (s *starvation) isStarved() bool {
 func (s *starvation) watch(ctx context.Context) {
 	ticker := time.NewTicker(starvationProbeEvery)
 	defer ticker.Stop()
-	observer := raft.NewObserver(nil, false, s.noteVictory)
+	observer := raft.NewObserver(nil, false, s.onStateChange)
 	s.raft.RegisterObserver(observer)
 	defer s.raft.DeregisterObserver(observer)
 	patient := false
@@ -92,19 +93,26 @@ func (s *starvation) watch(ctx context.Context) {
 	}
 }
 
-// noteVictory restores the normal timeouts when this node wins an election. It is the filter of an observer, so raft calls it
+// onStateChange restores the normal timeouts when this node wins an election. It is the filter of an observer, so raft calls it
 // before it starts to send heartbeats. If the next probe restored them, the first heartbeat would be a tenth of the long timeout
-// away, and the leader's lease could end first. noteVictory returns false, because the observer has no channel.
-func (s *starvation) noteVictory(o *raft.Observation) bool {
-	if state, ok := o.Data.(raft.RaftState); !ok || state != raft.Leader {
-		return false
+// away, and the leader's lease could end first. onStateChange returns false, because the observer has no channel.
+func (s *starvation) onStateChange(o *raft.Observation) bool {
+	if state, ok := o.Data.(raft.RaftState); ok && state == raft.Leader {
+		s.adaptTimeouts()
 	}
-	s.mu.Lock()
-	s.wonAt = time.Now()
-	s.wonWith = s.raft.ReloadableConfig().ElectionTimeout
-	s.mu.Unlock()
-	s.adaptTimeouts()
 	return false
+}
+
+// noteTerm records the timeout with which this node has won its current term. Only the first call in a term counts.
+func (s *starvation) noteTerm(electionTimeout time.Duration) {
+	term := s.raft.CurrentTerm()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if term != s.wonTerm {
+		s.wonTerm = term
+		s.wonAt = time.Now()
+		s.wonWith = electionTimeout
+	}
 }
 
 // electionTimeout returns the timeout for reads, transfers and the grace of leases. Failed elections do not lengthen it.
@@ -133,10 +141,14 @@ func (s *starvation) adaptTimeouts() {
 // Otherwise it sets the normal ones. A leader always uses the normal timeouts, because longer ones would make it send
 // heartbeats less often. setTimeouts returns the results of electionBackoff.observe.
 func (s *starvation) setTimeouts() (leaderlessTerms int, rose bool, err error) {
-	// Raft's state is read under the lock, so that a probe cannot overwrite the timeouts of noteVictory with outdated ones.
+	// Raft's state is read under the lock, so that a probe cannot overwrite the timeouts of onStateChange with outdated ones.
 	s.configuring.Lock()
 	defer s.configuring.Unlock()
 	leads := s.raft.State() == raft.Leader
+	current := s.raft.ReloadableConfig()
+	if leads {
+		s.noteTerm(current.ElectionTimeout)
+	}
 	if !s.cfg.noBackoff {
 		leaderlessTerms, rose = s.backoff.observe(s.raft.CurrentTerm(), leads || s.hearsLeader())
 	}
@@ -154,7 +166,6 @@ func (s *starvation) setTimeouts() (leaderlessTerms int, rose bool, err error) {
 		heartbeat = s.backoff.lengthen(heartbeat, leaderlessTerms)
 		election = s.backoff.lengthen(election, leaderlessTerms)
 	}
-	current := s.raft.ReloadableConfig()
 	wanted := current
 	wanted.HeartbeatTimeout = heartbeat
 	wanted.ElectionTimeout = election

@@ -75,6 +75,11 @@ func (s *simNode) hasNormalTimeouts() bool {
 	return timeouts.HeartbeatTimeout == baseHeartbeatTimeout && timeouts.ElectionTimeout == baseElectionTimeout
 }
 
+// backsOff reports whether the timeouts are longer than those of a node that merely holds back after losing its leadership.
+func (s *simNode) backsOff() bool {
+	return s.process.Load().raft.ReloadableConfig().ElectionTimeout > starvedBackoff*baseElectionTimeout
+}
+
 // awaitNormalTimeouts waits until all nodes follow one leader, with the normal timeouts. A node that has lost its leadership
 // repeatedly holds back for lossWindow.
 func (c *simCluster) awaitNormalTimeouts() {
@@ -149,8 +154,8 @@ func TestSimBackoffEnds(t *testing.T) {
 		survivors := c.others(first)
 		c.untilAWrite(survivors)
 		c.setFlushes(0)
-		c.eventually(time.Second, "normal timeouts", func() bool {
-			return survivors[0].hasNormalTimeouts() && survivors[1].hasNormalTimeouts()
+		c.eventually(time.Second, "end of the backoff", func() bool {
+			return !survivors[0].backsOff() && !survivors[1].backsOff()
 		})
 		c.net.heal()
 		if took := c.medianOutage(c.loseLeader); took > time.Second {

@@ -34,8 +34,8 @@ const (
 	keyName     = "syllecta dev"
 	clusterName = "syllecta-dev"
 
-	// startLimit bounds the time until all nodes are ready, including the self-check. Its three elections bring a start
-	// to almost a minute if each flush takes 300 ms.
+	// startLimit bounds the time until all nodes are ready, including the self-check. A start includes three elections,
+	// and takes almost a minute if each flush takes 300 ms.
 	startLimit = 2 * time.Minute
 )
 
