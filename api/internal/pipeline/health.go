@@ -26,7 +26,12 @@ func showLive(x *exchange, _ *Request) (Success, error) {
 // to be unready at those times, so this outcome does not count as a failure.
 const outcomeNotReady = "not_ready"
 
-// showReady says whether to send clients to this node, with one line per check.
+// outcomeFollower is the outcome of /readyz?leader at a node that is ready, but does not lead. That node is healthy, so its
+// probes are counted apart from those of a node that is not ready.
+const outcomeFollower = "follower"
+
+// showReady says whether to send clients to this node, with one line per check. With the parameter `leader`, only the leader
+// passes, so that a load balancer can spare writes the hop through a follower.
 func showReady(x *exchange, _ *Request) (Success, error) {
 	how := OK("ready")
 	var b []byte
@@ -39,8 +44,23 @@ func showReady(x *exchange, _ *Request) (Success, error) {
 		how.Outcome = outcomeNotReady
 		b = append(b, "[-]"+c.Name+" failed: "+c.Detail+"\n"...)
 	}
+	if x.r.URL.Query().Has("leader") {
+		b, how = x.checkLeading(b, how)
+	}
 	x.Respond(how.Status, textType, b)
 	return how, nil
+}
+
+// checkLeading adds the check "leading" to a readiness report and its result.
+func (x *exchange) checkLeading(report []byte, how Success) ([]byte, Success) {
+	if x.node != nil && x.node.IsLeader() {
+		return append(report, "[+]leading ok\n"...), how
+	}
+	if how.Status == http.StatusOK {
+		how.Status = http.StatusServiceUnavailable
+		how.Outcome = outcomeFollower
+	}
+	return append(report, "[-]leading failed: this node is not the leader\n"...), how
 }
 
 func (x *exchange) readiness() []cluster.Check {

@@ -53,7 +53,7 @@ func (x *exchange) finish() {
 
 // expected lists the outcomes that have a status of 500 or more, but do not mean that something is wrong with this node.
 // They are not logged as warnings. redirect_expired is among them because any client can cause it.
-var expected = []string{outcomeCallerGone, outcomeNotReady, problem.RedirectExpired.Code}
+var expected = []string{outcomeCallerGone, outcomeNotReady, outcomeFollower, problem.RedirectExpired.Code}
 
 // logFailure logs a failed request. The line never contains credentials or bodies. It also omits the URL's query, because
 // the query of a redirected request may hold a ticket, which is a signed value that works as a credential.
