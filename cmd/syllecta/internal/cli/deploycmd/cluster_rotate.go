@@ -30,8 +30,8 @@ When you rotate the key-encryption key, the nodes keep the old keys, because ear
 them. Use --finish to move the old keys to the file kek.retired in --dir.
 
 Rotating the CA takes two steps. First, run "syllecta cluster rotate ca", and distribute the new
-ca.pem to every client. Then run it again with --finish, which issues node certificates from the new
-CA and removes the old CA.
+ca.pem to every client and load balancer. Then run it again with --finish, which issues node
+certificates from the new CA and removes the old CA.
 
 If ca.key is missing from --dir, you can rotate the CA even while the cluster is broken, unless you
 supplied the CA yourself. Such a rotation skips machines that are down or have no data, and remains

@@ -147,7 +147,7 @@ func (r greeter) closingText(dir string) string {
 			"and your colleagues need it to renew certificates and to add or replace nodes.\n"
 	}
 	if r.plan.makesCA {
-		text += "Give the new " + cli.Printable(filepath.Join(dir, machine.CA)) + " to every client.\n"
+		text += "Give the new " + cli.Printable(filepath.Join(dir, machine.CA)) + " to every client and load balancer.\n"
 	}
 	if r.changed {
 		return text
