@@ -1,13 +1,14 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 
-	"github.com/syllecta/syllecta/docs"
 	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
@@ -17,8 +18,9 @@ const balancerPage = "tasks/load-balancer.md"
 // findHAProxy also looks in Debian's directory for it, which only root has on the PATH.
 func findHAProxy() (string, error) { return findProgram("haproxy", "/usr/sbin") }
 
-// startHAProxy starts HAProxy at an address, in front of three nodes with TLS.
-func startHAProxy(dir, address string, nodes *ourCluster) ([]*server, error) {
+// startHAProxy starts HAProxy at an address, in front of three nodes with TLS. The configuration comes from the manual of the
+// nodes' binary, so a baseline runs as its own release recommends.
+func startHAProxy(ctx context.Context, binary, dir, address string, nodes *ourCluster) ([]*server, error) {
 	program, err := findHAProxy()
 	if err != nil {
 		return nil, err
@@ -27,7 +29,11 @@ func startHAProxy(dir, address string, nodes *ourCluster) ([]*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	config, err := haproxyConfig(address, certificate, nodes)
+	page, err := exec.CommandContext(ctx, binary, "manual", balancerPage).Output()
+	if err != nil {
+		return nil, fmt.Errorf("reading %s from %s: %w", balancerPage, binary, err)
+	}
+	config, err := haproxyConfig(string(page), address, certificate, nodes)
 	if err != nil {
 		return nil, err
 	}
@@ -54,12 +60,8 @@ func writeHAProxyCertificate(tlsDir string) (path string, err error) {
 }
 
 // haproxyConfig returns the manual's configuration, with the addresses and paths of this run.
-func haproxyConfig(address, certificate string, nodes *ourCluster) (string, error) {
-	page, err := docs.Pages.ReadFile(balancerPage)
-	if err != nil {
-		return "", err
-	}
-	blocks := mdtest.Scan(string(page), "haproxy")
+func haproxyConfig(page, address, certificate string, nodes *ourCluster) (string, error) {
+	blocks := mdtest.Scan(page, "haproxy")
 	if len(blocks) == 0 {
 		return "", fmt.Errorf("%s has no HAProxy configuration", balancerPage)
 	}

@@ -58,7 +58,7 @@ func (b tlsBalancer) startBehindHAProxy(ctx context.Context, dir string) (*ourCl
 	if err != nil {
 		return nil, err
 	}
-	haproxy, err := startHAProxy(dir, addresses[0], nodes)
+	haproxy, err := startHAProxy(ctx, secured.binary, dir, addresses[0], nodes)
 	if err != nil {
 		stopAll(nodes.servers)
 		return nil, fmt.Errorf("haproxy: %w", err)

@@ -23,15 +23,21 @@ import (
 
 const webhookPath = "/v1/t/shop/webhooks/github"
 
-// mockedSite is a load balancer in front of three mock nodes, which pass all health checks.
+// mockedSite is a load balancer in front of three mock nodes, which pass all health checks unless a test sets passes.
 type mockedSite struct {
 	*site
 	nodes    [3]*httptest.Server
 	requests [3]atomic.Int32 // without the health checks
+	passes   func(node int, check string) bool
 }
 
 func newMockedSite(t *testing.T, program string, handlers ...http.HandlerFunc) *mockedSite {
-	s := &mockedSite{site: newSite(t)}
+	s := &mockedSite{site: newSite(t), passes: func(int, string) bool { return true }}
+	s.start(t, program, handlers...)
+	return s
+}
+
+func (s *mockedSite) start(t *testing.T, program string, handlers ...http.HandlerFunc) {
 	pair, err := tls.LoadX509KeyPair(s.path("tls/n0-http.pem"), s.path("tls/n0-http.key"))
 	assert.Must(t, err)
 	addresses, err := testcluster.FreeAddresses(3)
@@ -41,6 +47,8 @@ func newMockedSite(t *testing.T, program string, handlers ...http.HandlerFunc) *
 			if r.URL.Path != "/readyz" && r.URL.Path != "/livez" {
 				s.requests[i].Add(1)
 				handler(w, r)
+			} else if !s.passes(i, r.RequestURI) {
+				w.WriteHeader(http.StatusServiceUnavailable)
 			}
 		})
 		listener, err := net.Listen("tcp", addresses[i])
@@ -54,7 +62,6 @@ func newMockedSite(t *testing.T, program string, handlers ...http.HandlerFunc) *
 		t.Cleanup(s.nodes[i].Close)
 	}
 	s.startBalancer(t, program, addresses)
-	return s
 }
 
 // wantRequests checks how many requests have reached the nodes since the last call.

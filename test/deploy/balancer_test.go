@@ -44,6 +44,7 @@ type site struct {
 	*balancer.Balancer
 	binary, dir, url string
 	http             *http.Client
+	options          balancer.Config // startBalancer fills in the addresses and files
 }
 
 func (s *site) path(name string) string { return filepath.Join(s.dir, name) }
@@ -83,10 +84,24 @@ func newSite(t *testing.T) *site {
 
 func (s *site) startBalancer(t *testing.T, program string, nodes []string) {
 	t.Helper()
-	s.Balancer = balancer.Start(t, program, balancer.Config{
-		Address: strings.TrimPrefix(s.url, "https://"), Nodes: nodes, NodeCAFile: s.path("tls/ca.pem"),
-		CertFile: s.path("public/proxy-http.pem"), KeyFile: s.path("public/proxy-http.key"),
-	})
+	config := s.options
+	config.Address = strings.TrimPrefix(s.url, "https://")
+	config.Nodes = nodes
+	config.NodeCAFile = s.path("tls/ca.pem")
+	config.CertFile = s.path("public/proxy-http.pem")
+	config.KeyFile = s.path("public/proxy-http.key")
+	s.Balancer = balancer.Start(t, program, config)
+}
+
+// nodeCommand returns the command of one of three nodes. The nine addresses are those for HTTP, for Raft and for gossip.
+func (s *site) nodeCommand(i int, addresses []string, settings string) *exec.Cmd {
+	id := fmt.Sprint("n", i)
+	return s.command("server", "--config="+settings, "--node-id="+id, "--data-dir="+id, "--bootstrap-expect=3",
+		"--raft-multiplier=3", "--callback-allow-listeners",
+		"--kek-file=tls/kek", "--http-cert-file=tls/"+id+"-http.pem", "--http-key-file=tls/"+id+"-http.key",
+		"--node-ca-file=tls/ca.pem", "--node-cert-file=tls/"+id+".pem", "--node-key-file=tls/"+id+".key",
+		"--http-addr="+addresses[i], "--raft-addr="+addresses[3+i], "--gossip-addr="+addresses[6+i],
+		"--join="+strings.Join(addresses[3:6], ","))
 }
 
 // call sends a request once, follows no redirect, and returns the status and the body as one text.
@@ -137,12 +152,7 @@ func testClusterBehindBalancer(t *testing.T, program string) {
 	nodes := map[string]*exec.Cmd{}
 	thrice(func(i int) {
 		id := fmt.Sprint("n", i)
-		nodes[id] = s.command("server", "--config="+settings, "--node-id="+id, "--data-dir="+id, "--bootstrap-expect=3",
-			"--raft-multiplier=3", "--callback-allow-listeners",
-			"--kek-file=tls/kek", "--http-cert-file=tls/"+id+"-http.pem", "--http-key-file=tls/"+id+"-http.key",
-			"--node-ca-file=tls/ca.pem", "--node-cert-file=tls/"+id+".pem", "--node-key-file=tls/"+id+".key",
-			"--http-addr="+addresses[i], "--raft-addr="+addresses[3+i], "--gossip-addr="+addresses[6+i],
-			"--join="+strings.Join(addresses[3:6], ","))
+		nodes[id] = s.nodeCommand(i, addresses, settings)
 		start(t, nodes[id])
 	})
 	cli := container(s.command)

@@ -79,16 +79,8 @@ func TestBalancersDuringRestarts(t *testing.T) {
 	testcluster.Nightly(t)
 	const downtime = 5 * time.Second // long enough for HAProxy to drop the node
 	for name, restartAll := range map[string]func(*service){
-		"rolling restart": func(s *service) {
-			stopPlainJobs := s.haproxy.startPlainJobs()
-			for _, n := range append(s.c.Followers(), s.c.Leader()) {
-				n.Terminate()
-				time.Sleep(downtime)
-				n.Restart()
-			}
-			stopPlainJobs()
-			s.haproxy.wantNoPlainJobFailed()
-		},
+		"rolling restart":               func(s *service) { s.restartInTurn(downtime) },
+		"rolling restart without pause": func(s *service) { s.restartInTurn(0) }, // as with systemctl restart
 		"elections": func(s *service) {
 			for range s.c.Nodes {
 				s.awaitReadyNodes(3)
@@ -116,6 +108,24 @@ func TestBalancersDuringRestarts(t *testing.T) {
 	}
 }
 
+// restartInTurn restarts the followers and then the leader, beside plain jobs that must all succeed.
+func (s *service) restartInTurn(downtime time.Duration) {
+	stopPlainJobs := s.haproxy.startPlainJobs()
+	for _, n := range append(s.c.Followers(), s.c.Leader()) {
+		n.Terminate()
+		time.Sleep(downtime)
+		n.Restart()
+	}
+	s.awaitLeaderRoute() // so that the jobs also cover HAProxy's switch to the new leader
+	stopPlainJobs()
+	s.haproxy.wantNoPlainJobFailed()
+}
+
+func (s *service) awaitLeaderRoute() {
+	s.t.Helper()
+	testcluster.Eventually(s.t, "HAProxy has found the leader", func() bool { return s.haproxy.Leaders() == 1 })
+}
+
 func newBalancedService(t *testing.T, fault partialFault) *service {
 	testcluster.Need(t, balancer.HAProxy, balancer.Nginx)
 	s := planService(t, fault)
@@ -125,6 +135,7 @@ func newBalancedService(t *testing.T, fault partialFault) *service {
 	s.nginx.open()
 	time.Sleep(baselineTime) // so that the fault meets open connections to each node
 	s.awaitReadyNodes(3)
+	s.awaitLeaderRoute()
 	return s
 }
 

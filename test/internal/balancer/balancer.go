@@ -34,13 +34,18 @@ type Config struct {
 	NodeCAFile        string
 	CertFile, KeyFile string
 
+	// These apply only to HAProxy. QueueClaims adds the page's optional queue. AutoSNI gives any version the default of
+	// HAProxy 3.3, which sends the request's host as the server name unless the configuration sets one.
+	QueueClaims, AutoSNI bool
+
 	Within func(func() error) error // if set, it calls a function in the virtual network of these addresses
 }
 
 // Balancer is a running load balancer.
 type Balancer struct {
-	t   *testing.T
-	dir string
+	t       *testing.T
+	dir     string
+	process *testcluster.Process
 }
 
 // Start runs HAProxy or Nginx until the test ends, and waits until it accepts connections.
@@ -59,6 +64,7 @@ func Start(t *testing.T, program string, c Config) *Balancer {
 	if err != nil {
 		t.Fatal(err)
 	}
+	b.process = process
 	t.Cleanup(func() {
 		process.Signal(syscall.SIGTERM)
 		if !process.AwaitExit() {
@@ -85,24 +91,40 @@ func (c Config) connect() error {
 	return conn.Close()
 }
 
+// Reload makes HAProxy read its files again, as `systemctl reload` does, and waits until the old worker has exited.
+func (b *Balancer) Reload() {
+	b.t.Helper()
+	exits := func() int { return strings.Count(b.Log(), "exited with code") }
+	before := exits()
+	b.process.Signal(syscall.SIGUSR2)
+	testcluster.Eventually(b.t, "HAProxy has reloaded", func() bool { return exits() > before })
+}
+
 // Log returns everything that the load balancer has printed.
 func (b *Balancer) Log() string { return read(b.t, b.path("log")) }
 
-// ReadyNodes returns how many nodes HAProxy considers ready. It starts with all three, and logs each change.
-func (b *Balancer) ReadyNodes() int {
-	changes := readyChange.FindAllStringSubmatch(b.Log(), -1)
-	ready := 3
-	for _, change := range changes {
-		if change[1] == "UP" {
-			ready++
+// ReadyNodes returns how many nodes HAProxy considers ready.
+func (b *Balancer) ReadyNodes() int { return b.nodesUp("ready") }
+
+// Leaders returns how many nodes pass HAProxy's check for the leader.
+func (b *Balancer) Leaders() int { return b.nodesUp("leader") }
+
+// LiveNodes returns how many nodes pass HAProxy's check of liveness.
+func (b *Balancer) LiveNodes() int { return b.nodesUp("live") }
+
+// nodesUp counts the nodes that a backend uses. HAProxy starts with all three, and logs each change.
+func (b *Balancer) nodesUp(backend string) int {
+	change := regexp.MustCompile(`Server ` + backend + `/node\d is (UP|DOWN)`)
+	up := 3
+	for _, match := range change.FindAllStringSubmatch(b.Log(), -1) {
+		if match[1] == "UP" {
+			up++
 		} else {
-			ready--
+			up--
 		}
 	}
-	return ready
+	return up
 }
-
-var readyChange = regexp.MustCompile(`Server ready/\w+ is (UP|DOWN)`)
 
 // Outages returns how often HAProxy has been left without a ready node.
 func (b *Balancer) Outages() int { return strings.Count(b.Log(), "'ready' has no server available") }
@@ -115,8 +137,25 @@ func (b *Balancer) haproxyCommand(c Config) *exec.Cmd {
 	if os.Geteuid() != 0 { // only root can drop privileges
 		pairs = append(pairs, "chroot /var/lib/haproxy", "", "user haproxy", "", "group haproxy", "")
 	}
+	if c.AutoSNI {
+		pairs = append(pairs, "default-server ", "default-server sni req.hdr(host),field(1,:) ")
+	}
+	config := configuration(b.t, HAProxy, pairs...)
+	if c.QueueClaims {
+		config = withClaimQueue(b.t, config, c)
+	}
 	// Debian's service uses a master process, too. With -dW, a warning about the configuration is an error.
-	return exec.Command(HAProxy, "-W", "-dW", "-f", write(b.t, b.dir, "haproxy.cfg", configuration(b.t, HAProxy, pairs...)))
+	return exec.Command(HAProxy, "-W", "-dW", "-f", write(b.t, b.dir, "haproxy.cfg", config))
+}
+
+// withClaimQueue adds the page's two blocks for the queue, in the places that the page specifies.
+func withClaimQueue(t *testing.T, config string, c Config) string {
+	t.Helper()
+	section := mdtest.Read(t, page).Section("Protect saves with a queue for claims")
+	const next = "    use_backend leader"
+	config = strings.Replace(config, next, section.CodeWith(HAProxy, "use_backend claims")+next, 1)
+	backend := section.CodeWith(HAProxy, "timeout queue")
+	return config + strings.NewReplacer(c.nodePairs()...).Replace(backend)
 }
 
 func (b *Balancer) nginxCommand(c Config) *exec.Cmd {
