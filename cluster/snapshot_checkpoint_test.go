@@ -312,7 +312,12 @@ func TestOutdatedCheckpointIsReplacedOnAFullDisk(t *testing.T) {
 	t.Parallel()
 	n := waitForLeader(t, openNode(t, Config{BootstrapExpect: 1}))
 	ids := saveRandom(t, n, newTenant(t, n), "", worthRenewing>>16+1)
+	// This snapshot also drops the log. Otherwise the node would renew it as soon as the disk counts as full, in order to free
+	// the log's space, and any snapshot may use the last space meanwhile.
+	n.snapshots.freeing.Store(true)
+	n.configureSnapshots(false, true)
 	mustSnapshot(t, n)
+	n.snapshots.freeing.Store(false)
 	old := newestIn(t, n.cfg.DataDir)
 	b := n.disk.ballast
 	waitFor(t, "the ballast", func() bool { return b.held.Load() > 0 })
