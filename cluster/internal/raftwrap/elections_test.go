@@ -49,10 +49,10 @@ func TestLatePreVoteIsDeniedOnce(t *testing.T) {
 		voters, watched := newVoters()
 		defer close(voters.arrive)
 		watched.Attach(startRaft(t, watched, "n0", "n1", "n2"))
+		go watched.Run(t.Context(), func(*raft.RPC) error { return nil }, func(*raft.RPC) bool { return false })
 		term := <-voters.asked
 		synctest.Wait()
 
-		late := latePreVotes{}
 		for _, step := range []struct {
 			name      string
 			candidate string
@@ -66,11 +66,13 @@ func TestLatePreVoteIsDeniedOnce(t *testing.T) {
 		} {
 			header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(step.candidate), Addr: []byte(step.candidate)}
 			request := &raft.RequestPreVoteRequest{RPCHeader: header, Term: step.term, LastLogIndex: 1, LastLogTerm: 1}
-			response, err := watched.preVote(t.Context(), request, late)
-			if err != nil {
-				t.Fatalf("%s: %v", step.name, err)
+			responses := make(chan raft.RPCResponse, 1)
+			watched.waiting <- raft.RPC{Command: request, RespChan: responses}
+			result := <-responses
+			if result.Error != nil {
+				t.Fatalf("%s: %v", step.name, result.Error)
 			}
-			if got := response.(*raft.RequestPreVoteResponse).Granted; got != step.want {
+			if got := result.Response.(*raft.RequestPreVoteResponse).Granted; got != step.want {
 				t.Errorf("%s: granted = %t, want %t", step.name, got, step.want)
 			}
 		}
