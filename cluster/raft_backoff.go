@@ -22,7 +22,7 @@ const (
 //
 // Without the backoff, slow disks would prevent every election, because each candidate would give up before its votes arrive.
 //
-// With pre-votes, the term rises only if a majority responds. So a partition does not lengthen the timeouts.
+// With pre-votes, the term rises only if a majority responds. So a partition without a majority does not lengthen the timeouts.
 type electionBackoff struct {
 	lastWriteNs atomic.Int64 // how long the latest write of a term or a vote took
 
