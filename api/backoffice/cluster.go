@@ -100,7 +100,7 @@ func (v *visit) pageOf(c *types.Cluster) *clusterPage {
 		}
 	}
 	if c.DeliveriesHeld {
-		p.Held = "Paused after a restore; " + count(int64(c.QueuedEvents), "event is waiting.", "events are waiting.")
+		p.Held = "Paused after a restore; " + count(int64(c.QueuedEvents), "event is held.", "events are held.")
 	}
 	if c.StateDiffersFrom != "" {
 		p.Damaged = c.NodeID + " and " + c.StateDiffersFrom

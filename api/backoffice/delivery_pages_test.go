@@ -70,10 +70,10 @@ func TestTableOfDestinations(t *testing.T) {
 	if n := strings.Count(b.Send("GET", stripePage, nil).Body.String(), `id="to-events"`); n != 1 {
 		t.Errorf("%d elements have the id of the navigation's link", n)
 	}
-	wantText(b, stripePage+"/destinations/default", "Delivered 1 event", "Failed none Waiting none", "!Ignore all", "!Remove destination")
-	wantText(b, stripePage+"/destinations/billing", "Failed 1 event · Replay · Ignore Waiting 1 event · Ignore all")
-	wantText(writer, stripePage+"/destinations/billing", "Failed 1 event Waiting 1 event", "!View events")
-	wantText(b, stripePage+"/destinations/billing/delete", "1 event is waiting", "Remove destination")
+	wantText(b, stripePage+"/destinations/default", "Delivered 1 event", "Failed none Queued none", "!Ignore all", "!Remove destination")
+	wantText(b, stripePage+"/destinations/billing", "Failed 1 event · Replay · Ignore Queued 1 event · Ignore all")
+	wantText(writer, stripePage+"/destinations/billing", "Failed 1 event Queued 1 event", "!View events")
+	wantText(b, stripePage+"/destinations/billing/delete", "1 event is queued or held", "Remove destination")
 	for i := 3; i < fsm.MaxDestinations; i++ {
 		wantText(b, stripePage, "Add a destination")
 		addDestination(t, g, fmt.Sprint("d", i), "*")
@@ -130,7 +130,7 @@ func TestOfferOfTheLastWeek(t *testing.T) {
 	for range 5 {
 		b.Send("GET", billing, nil)
 	}
-	wantText(b, billing, "Count the events", "Waiting 2 events")
+	wantText(b, billing, "Count the events", "Queued 2 events")
 	wantText(b, apitest.DemoPage+"/events/"+g.Events()[0].ID.String(), "To default", "Other destinations billing Queued Payload")
 }
 

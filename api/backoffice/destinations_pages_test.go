@@ -71,17 +71,17 @@ func TestDestinationPages(t *testing.T) {
 	n.Advance(5 * time.Second) // the pages of the destinations have used up the rate of replays
 	b.Submit(page+"/chargeback", chargeback, 200, "→ billing", "→ default", "Unmatched", "status=unmatched")
 	shown = b.Send("GET", events+"?destination=billing", nil)
-	b.Want(shown, 200, "chargeback.opened")
-	lacks(shown.Body.String(), "chargeback.won", "chargeback.under_review")
+	b.Want(shown, 200, "charge.dispute.created")
+	lacks(shown.Body.String(), "charge.dispute.closed", "charge.dispute.updated")
 	shown = b.Send("GET", events+"?status=unmatched", nil)
-	b.Want(shown, 200, "chargeback.under_review", "Replay all")
-	lacks(shown.Body.String(), "chargeback.opened")
+	b.Want(shown, 200, "charge.dispute.updated", "Replay all")
+	lacks(shown.Body.String(), "charge.dispute.created")
 	const replays = "/backoffice/t/demo/replays?provider=stripe&source=default&destination=billing&older&status="
 	b.Want(b.Send("GET", replays+"delivery_failed", nil), 200, "There are no matching failed events.")
 	b.Want(b.Send("GET", replays+"queued", nil), 200, "Retry 1 queued event now?", "stripe → billing")
-	b.Want(b.Send("GET", apitest.SourcePages, nil), 200, "2 destinations", `"Waiting">2<`)
+	b.Want(b.Send("GET", apitest.SourcePages, nil), 200, "2 destinations", `"Queued">2<`)
 
-	b.Want(b.Send("GET", events+"?status=queued&type=charge.dispute.cr*", nil), 200, "chargeback.opened", "Ignore all", "toDestination=billing")
+	b.Want(b.Send("GET", events+"?status=queued&type=charge.dispute.cr*", nil), 200, "charge.dispute.created", "Ignore all", "toDestination=billing")
 	b.Want(b.Send("GET", "/backoffice/t/demo/ignores", nil), 400)
 	const ignores = "/backoffice/t/demo/ignores?provider=stripe&source=default&destination=default&older"
 	b.Want(b.Send("GET", ignores, nil), 200, "Ignore 1 undelivered event?", "stripe → default")
@@ -92,7 +92,7 @@ func TestDestinationPages(t *testing.T) {
 	b.Want(b.Send("GET", replayTo, nil), 200, "Replay 1 event to default?", "Skipped by the destination")
 	b.Submit(replayTo, "", 200, "1 event is queued for replay.")
 
-	b.Submit(billing+"/delete", "name=billing", 409, "1 event is waiting")
+	b.Submit(billing+"/delete", "name=billing", 409, "1 event is queued or held")
 	for _, path := range []string{first + "/delete", billing + "/add-destination", billing + "/add-secret", billing + "/chargeback", page + "/destinations/none/off"} {
 		b.Submit(path, "name=default", 404)
 	}

@@ -10,35 +10,38 @@ import (
 
 // tabCounts are the counts for the tabs of a list. Each tab counts the list that it links to, and by default the tabs of
 // undelivered events have a longer time range than the others.
-type tabCounts struct{ undelivered, others types.EventCounts }
+type tabCounts struct {
+	undelivered, others types.EventCounts
+	// histogram covers the time range of the tab All, so every tab shows the same chart. It may be nil.
+	histogram *types.EventHistogram
+}
 
 // countTabs returns the counts for the tabs. found is the open tab's response, whose counts serve all tabs with its range.
-func (l *eventList) countTabs(ctx context.Context, v *visit, found *types.EventPage) (n tabCounts, err error) {
-	countFor := func(status string) (types.EventCounts, error) {
+func (l *eventList) countTabs(ctx context.Context, v *visit, found *types.EventPage) (tabCounts, error) {
+	pageFor := func(status string) (*types.EventPage, error) {
 		r := rangeOf(l.query, status)
 		if r == l.window.eventRange {
-			return sumOfProviders(found), nil
+			return found, nil
 		}
-		other, err := v.api.Events(ctx, types.EventQuery{EventFilter: v.windowFor(r).filter(l.query), Limit: 1})
-		if err != nil {
-			return types.EventCounts{}, err
-		}
-		return sumOfProviders(other), nil
+		window := v.windowFor(r)
+		q := types.EventQuery{EventFilter: window.filter(l.query), Limit: 1}
+		window.addBuckets(&q)
+		return v.api.Events(ctx, q)
 	}
-	if n.undelivered, err = countFor("queued"); err != nil {
-		return n, err
+	undelivered, err := pageFor("queued")
+	if err != nil {
+		return tabCounts{}, err
 	}
-	n.others, err = countFor("")
-	return n, err
+	others, err := pageFor("")
+	if err != nil {
+		return tabCounts{}, err
+	}
+	return tabCounts{sumOfProviders(undelivered), sumOfProviders(others), others.Histogram}, nil
 }
 
 func sumOfProviders(found *types.EventPage) (total types.EventCounts) {
 	for _, c := range found.Counts {
-		total.Queued += c.Queued
-		total.Processed += c.Processed
-		total.DeliveryFailed += c.DeliveryFailed
-		total.Held += c.Held
-		total.Ignored += c.Ignored
+		addCounts(&total.StatusCounts, c.StatusCounts)
 		total.Cached += cmp.Or(c.CachedWebhooks, c.Cached)
 	}
 	return total
@@ -58,7 +61,7 @@ func (n *tabCounts) headline(within eventRange) string {
 	// Some undelivered events are too old for the tab All, so "3 of 55" would be wrong.
 	waiting := undelivered.Queued + undelivered.Held
 	sayFailed := count(undelivered.DeliveryFailed, "event", "events") + " failed."
-	sayWaiting := count(waiting, "event is", "events are") + " waiting for delivery."
+	sayWaiting := count(waiting, "event is", "events are") + " not delivered yet."
 	switch {
 	case waiting == 0:
 		return sayFailed

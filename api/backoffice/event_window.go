@@ -112,6 +112,10 @@ func (v *visit) parseWindowEnd(label, text string, addDays int) (time.Time, erro
 	}
 	now := v.b.cfg.Now()
 	at, err := parse.Time(text, v.Zone, now)
+	if err != nil && isPickerValue(text) { // the parser suggests an offset, which the picker cannot add
+		return at, badInput(label + " is invalid: a clock change skips or repeats that time in " + v.Zone.String() +
+			". Choose an earlier or later time.")
+	}
 	if err != nil {
 		return at, badInput(label + " is invalid: " + err.Error() + ".")
 	}
@@ -139,12 +143,37 @@ func (w eventWindow) filter(query url.Values) types.EventFilter {
 	}
 }
 
+// addBuckets makes a query return the histogram for a chart, if the window is a range of a fixed length.
+func (w eventWindow) addBuckets(q *types.EventQuery) {
+	if w.lasts > 0 {
+		q.To = apiTime(w.from.Add(w.lasts + w.bucket))
+		q.Buckets = int64(w.lasts/w.bucket) + 1
+	}
+}
+
 // apiTime formats a time for a filter. The zero time gives "".
 func apiTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
 	}
 	return t.UTC().Format(time.RFC3339Nano)
+}
+
+// shortName returns the label of the time filter's button.
+func (w eventWindow) shortName(zone *time.Location) string {
+	from := w.from.In(zone).Format(dayAndMinute)
+	to := w.to.In(zone).Format(dayAndMinute)
+	isInvalid := w.from.IsZero() && w.to.IsZero()
+	switch {
+	case w.eventRange != typedRange, isInvalid:
+		return w.Label
+	case w.to.IsZero():
+		return "Since " + from
+	case w.from.IsZero():
+		return "Before " + to
+	default:
+		return from + " – " + to
+	}
 }
 
 // describe returns the words that follow "received", such as "in the last hour".

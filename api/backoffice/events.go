@@ -38,10 +38,12 @@ type eventList struct {
 	window eventWindow
 	Says   string
 	// Covers says when the events were received, if the menu of ranges cannot say it.
-	Covers        string
+	Covers string
+	// RangesDiffer is set if the tabs of undelivered events cover a longer time than the others.
+	RangesDiffer  bool
 	Range, Source pick
 	Destination   pick // has no choices unless addDestinationFilter finds the menu useful
-	// Type, From and Until are the texts in the form of filters.
+	// Type, From and Until are the values of the filters' fields.
 	Type, From, Until string
 	Tabs              []choice
 	// Fresh is the notice that there are events newer than the rows shown. Newest links to the list that includes those
@@ -52,9 +54,6 @@ type eventList struct {
 	Empty         *noEvents
 	// ID is the start of an event id that the visitor searches for.
 	ID string
-	// Kept are the active filters that have no field, and that the form sends along. In these choices, Path holds the
-	// filter's value instead of a link.
-	Kept []choice
 	// Replay links to the confirmation page for replaying all events of the tab. Its Path is "" if they cannot be replayed.
 	Replay choice
 	// Ignore links to the confirmation page for ignoring all events of the tab.
@@ -146,7 +145,7 @@ func events(ctx context.Context, v *visit) (page, error) {
 		p.List = &eventList{query: query, ID: trimKey(query.Get("id")), Zone: v.b.cfg.Now().In(v.Zone).Format("MST")}
 		if p.List.window, err = v.windowOf(query); err != nil {
 			v.Live = 0
-			p.List.addFilters(nil)
+			p.List.addFilters(v, nil)
 			return v.formAgain(p, err)
 		}
 		if err = p.List.load(ctx, v); err != nil {
@@ -194,7 +193,7 @@ func (l *eventList) load(ctx context.Context, v *visit) error {
 	} else if err != nil {
 		return err
 	}
-	l.addFilters(sources)
+	l.addFilters(v, sources)
 	l.addChanges(v)
 
 	if len(l.Rows) == 0 {
@@ -217,9 +216,8 @@ func (l *eventList) eventQuery(withCounts bool) types.EventQuery {
 		Cursor:      l.query.Get("cursor"),
 		Counts:      &withCounts,
 	}
-	if hasChart := withCounts && w.lasts > 0; hasChart {
-		q.To = apiTime(w.from.Add(w.lasts + w.bucket))
-		q.Buckets = int64(w.lasts/w.bucket) + 1
+	if withCounts {
+		w.addBuckets(&q)
 	}
 	return q
 }
@@ -229,17 +227,19 @@ func (l *eventList) addSummary(v *visit, found *types.EventPage, counts *tabCoun
 	if since := found.HistorySince; !since.IsZero() {
 		l.History = since.In(v.Zone).Format("2 Jan 2006 15:04")
 	}
-	if totalsOf(found.Histogram).all > 0 {
-		l.Chart = v.chartOf(found.Histogram, l.window.eventRange, chartHeight)
+	rangeOfAll := rangeOf(l.query, "")
+	if totalsOf(counts.histogram).all > 0 {
+		l.Chart = v.chartOf(counts.histogram, rangeOfAll, chartHeight)
+		if rangeOfAll != l.window.eventRange {
+			l.Chart.Period = rangeOfAll.Label
+		}
 	}
 	l.addTabs(counts)
 
-	rangeOfAll := rangeOf(l.query, "")
 	if rangeOfAll == typedRange {
 		l.Covers = "Received " + l.window.describe(v.Zone) + "."
-	} else if rangeOfAll != rangeOf(l.query, "queued") {
-		l.Covers = "Queued, Held and Failed include events of any age. The other tabs cover 24 hours."
 	}
+	l.RangesDiffer = rangeOfAll != rangeOf(l.query, "queued")
 
 	switch status := l.query.Get("status"); {
 	case status == statusMismatch:
@@ -338,7 +338,7 @@ func (v *visit) eventRow(e *types.Event) eventRow {
 func (l *eventList) with(changes ...string) string {
 	q := make(url.Values)
 	q.Set("last", chosenRange(l.query))
-	for _, name := range []string{"from", "to", "status", "provider", "source", "destination", "type", "id"} {
+	for _, name := range filterNames {
 		q.Set(name, l.query.Get(name))
 	}
 	for i := 0; i < len(changes); i += 2 {
@@ -397,41 +397,8 @@ func (l *eventList) hasReplayableTab() bool {
 	}
 }
 
-// addFilters adds the menus and the form. sources is nil if the visitor may not see them.
-func (l *eventList) addFilters(sources *types.SourceList) {
-	l.Range = pick{Name: "Time", Chosen: l.window.Label}
-	for _, r := range eventRanges {
-		l.Range.Choices = append(l.Range.Choices, choice{Name: r.Label, Path: l.withRange(r), Current: r == l.window.eventRange})
-	}
-	for _, name := range []string{"last", "status", "provider", "source", "destination"} {
-		if value := l.query.Get(name); value != "" {
-			l.Kept = append(l.Kept, choice{Name: name, Path: value})
-		}
-	}
-
-	l.Type = l.query.Get("type")
-	l.From = l.query.Get("from")
-	l.Until = l.query.Get("to")
-
-	if sources == nil {
-		l.addDestinationFilter(nil)
-		return
-	}
-	l.addDestinationFilter(sources.Sources)
-
-	l.Source = pick{Name: "Source", Chosen: cmp.Or(l.sourceName(), "any")}
-	anySource := l.with("provider", "", "source", "", "destination", "")
-	l.Source.Choices = []choice{{Name: "any", Path: anySource, Current: l.sourceName() == ""}}
-	for _, s := range sources.Sources {
-		name := sourceName(s.Provider, s.Name)
-		l.Source.Choices = append(l.Source.Choices, choice{
-			Name: name, Path: l.with("provider", s.Provider, "source", s.Name, "destination", ""), Current: name == l.sourceName(),
-		})
-	}
-}
-
-// typeOf returns an event's normalised type, or else the provider's own name for the type.
-func typeOf(e *types.Event) string { return cmp.Or(e.Type, e.ProviderRawType, "untyped") }
+// typeOf returns the provider's own name for an event's type, which the provider's dashboard and the warnings also use.
+func typeOf(e *types.Event) string { return cmp.Or(e.ProviderRawType, e.Type, "untyped") }
 
 // sourceName returns the source that the filter names, or "".
 func (l *eventList) sourceName() string {
@@ -721,6 +688,9 @@ func (v *visit) addTimes(story []step) {
 	}
 }
 
+// dayAndMinute is the layout of a time that may be on another day.
+const dayAndMinute = "2 Jan 15:04"
+
 // clock formats a time in the visitor's zone: as 15:04:05 if it is today, and otherwise as 2 Jan 15:04.
 func (v *visit) clock(t types.Time) string {
 	at := t.In(v.Zone)
@@ -728,7 +698,7 @@ func (v *visit) clock(t types.Time) string {
 	if at.Format(time.DateOnly) == now.Format(time.DateOnly) {
 		return at.Format(time.TimeOnly)
 	}
-	return at.Format("2 Jan 15:04")
+	return at.Format(dayAndMinute)
 }
 
 // allOf returns the number of events, whatever their status.
@@ -736,51 +706,10 @@ func allOf(n *types.StatusCounts) int64 {
 	return n.Queued + n.Processed + n.DeliveryFailed + n.Held + n.Ignored
 }
 
-// eventChart is a bar chart of events over time. Failed events are stacked on top of the others.
-type eventChart struct {
-	Label string
-	Bars  []chartBar
-	Times []chartText
-}
-
-// These are the heights in pixels of a full chart, and of the small chart in a table row.
-const chartHeight, sparkHeight = 32, 20
-
-// chartOf draws a histogram. base is the y coordinate of the baseline, and so the height of the chart.
-func (v *visit) chartOf(h *types.EventHistogram, within eventRange, base int) *eventChart {
-	tallest := int64(base - 3) // leaves 2 pixels for the smallest bar of failures, and 1 for the gap below it
-	var most, failed int64
-	for i := range h.Buckets {
-		most = max(most, allOf(&h.Buckets[i]))
-		failed += h.Buckets[i].DeliveryFailed
-	}
-
-	n := float64(len(h.Buckets))
-	width := 66 / n
-	step := (100 - width) / (n - 1)
-	percent := func(x float64) string { return strconv.FormatFloat(x, 'f', 2, 64) + "%" }
-	c := &eventChart{Label: sayChart(failed, within.Label)}
-	for i := range h.Buckets {
-		x := float64(i) * step
-		y := base
-		bad := h.Buckets[i].DeliveryFailed
-		if others := allOf(&h.Buckets[i]) - bad; others > 0 {
-			height := max(1, int(others*tallest/most))
-			y -= height
-			c.Bars = append(c.Bars, chartBar{"bar", percent(x), percent(width), y, height})
-			y--
-		}
-		if bad > 0 {
-			height := max(2, int(bad*tallest/most))
-			c.Bars = append(c.Bars, chartBar{"fail", percent(x), percent(width), y - height, height})
-		}
-
-		// Label every quarter of the axis, except near its end, where "now" stands.
-		if i%(len(h.Buckets)/4) == 0 && i < len(h.Buckets)*9/10 {
-			at := h.From.Add(time.Duration(int64(i)*h.BucketSeconds) * time.Second).In(v.Zone)
-			c.Times = append(c.Times, chartText{percent(x), "start", at.Format(within.layout), 47})
-		}
-	}
-	c.Times = append(c.Times, chartText{"100%", "end", "now", 47})
-	return c
+func addCounts(total *types.StatusCounts, n types.StatusCounts) {
+	total.Queued += n.Queued
+	total.Processed += n.Processed
+	total.DeliveryFailed += n.DeliveryFailed
+	total.Held += n.Held
+	total.Ignored += n.Ignored
 }

@@ -34,8 +34,9 @@ type overviewPage struct {
 
 // firstSteps is the tutorial for a new tenant. Claimed is set once the tenant has made a claim.
 type firstSteps struct {
-	Server  string
-	Claimed bool
+	Server       string
+	Claimed      bool
+	MayAddSource bool
 }
 
 // overview shows GET /v1/usage.
@@ -51,8 +52,8 @@ func overview(ctx context.Context, v *visit) (page, error) {
 
 	if u.Total.Replays == 0 && u.Total.Events == 0 && u.Total.Rejected == 0 && u.Total.Claims < 10 {
 		v.Live = time.Second
-		first := &firstSteps{Server: v.b.origin(v.r), Claimed: u.Total.Claims > 0}
-		return overviewPage{Says: "Make retries safe with two API calls.", First: first}, nil
+		first := &firstSteps{Server: v.b.origin(v.r), Claimed: u.Total.Claims > 0, MayAddSource: v.allows("webhooks:write")}
+		return overviewPage{Says: "Claim a key, or receive a webhook.", First: first}, nil
 	}
 
 	days := daysOf(u, from, span)

@@ -522,10 +522,8 @@ func (v *visit) Path(parts ...string) string {
 type menuItem struct {
 	Name, Icon, Path string
 	Current          bool
-	// Count is how many items on the linked page need attention, and Kind says why, such as "failed". Nodes is set only in
-	// the link to the Cluster page.
-	Count int64
-	Kind  string
+	badge
+	// Nodes is set only in the link to the Cluster page.
 	Nodes *nodeSquares
 }
 

@@ -99,12 +99,12 @@ func TestHeadlinesSayWhatIsStuck(t *testing.T) {
 	b.Want(b.Send("GET", apitest.SourcePages, nil), 200, "The only source is failing.")
 
 	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: g.Events()[0].ID, Number: 2, Result: fsm.DeliverySucceeded})
-	b.Want(b.Send("GET", apitest.SourcePages, nil), 200, "2 events are stuck.", "Partly stuck")
-	b.Want(b.Send("GET", stripePage, nil), 200, "2 events are stuck.", "Retry now")
-	b.Want(b.Send("GET", "/backoffice/t/demo/events", nil), 200, "2 of 3 are waiting for delivery.")
+	b.Want(b.Send("GET", apitest.SourcePages, nil), 200, "2 events are retrying.", "Retrying")
+	b.Want(b.Send("GET", stripePage, nil), 200, "2 events are retrying.", "Retry now")
+	b.Want(b.Send("GET", "/backoffice/t/demo/events", nil), 200, "2 of 3 are not delivered yet.")
 
 	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: g.Events()[1].ID, Number: 2, Result: fsm.DeliveryFailed})
-	b.Want(b.Send("GET", "/backoffice/t/demo/events", nil), 200, "1 of 3 failed. 1 is waiting for delivery.")
+	b.Want(b.Send("GET", "/backoffice/t/demo/events", nil), 200, "1 of 3 failed. 1 is not delivered yet.")
 }
 
 func TestPagesPromiseNoPausedAttempt(t *testing.T) {

@@ -114,7 +114,7 @@ func TestRowsThatHaveFailedSayRetrying(t *testing.T) {
 func TestEveryTabCountsItsList(t *testing.T) {
 	t.Parallel()
 	h := newHistory(t)
-	wantText(h.b, eventsPage, "2 events failed. 4 events are waiting for delivery.", "All 3 Delivered 1 Queued 4 Held 0 Failed 2")
+	wantText(h.b, eventsPage, "2 events failed. 4 events are not delivered yet.", "All 3 Delivered 1 Queued 4 Held 0 Failed 2")
 	tab := regexp.MustCompile(`<a href="(\?[^"]*)"[^>]*>\w+ <span class="faint">(\d+)<`)
 	for _, query := range []string{
 		"", "status=queued", "status=delivery_failed&last=day", "status=payload_mismatch", "last=any", "last=week",
@@ -136,7 +136,7 @@ func TestWarningsAndBadgesCountTheirLists(t *testing.T) {
 	h.wantRows(h.link(apitest.DemoPage, "Events 2 failed"), "2")
 	h.wantRows(h.link(apitest.DemoPage, "2 events could not be delivered"), "2")
 
-	h.accept("due.now") // keeps the source from being partly stuck
+	h.accept("due.now") // keeps the source from being shown as retrying
 	wantText(h.b, apitest.SourcePages, "Delivering callback.example/ 2 failed")
 
 	h.b.Submit(stripePage+"/off", "", 200)
@@ -250,10 +250,10 @@ func TestStuckEventsAreShownWhileOthersAreDue(t *testing.T) {
 		}
 		return state
 	}
-	const text = "3 events of type order.paid that keep failing: the last response had status 500"
+	const text = "3 events of type order.paid that have failed at least three times: the last response had status 500"
 	check := func() {
 		t.Helper()
-		wantText(h.b, apitest.SourcePages, "3 events are stuck.", "Partly stuck")
+		wantText(h.b, apitest.SourcePages, "3 events are retrying.", "Retrying")
 		for _, page := range []string{apitest.DemoPage, stripePage + "/destinations/default"} {
 			wantText(h.b, page, text)
 			h.wantRows(h.link(page, "View queued events of this type"), "3")
@@ -271,7 +271,7 @@ func TestStuckEventsAreShownWhileOthersAreDue(t *testing.T) {
 	h.wantRows(h.link(apitest.DemoPage, "View queued events"), "5")
 
 	h.Node.Advance(time.Minute)
-	wantText(h.b, apitest.SourcePages, "The only source is failing.", "!Partly stuck")
+	wantText(h.b, apitest.SourcePages, "The only source is failing.", "!Retrying")
 }
 
 func TestBadgeCountsOneListIfEventsAreFailedAndHeld(t *testing.T) {
@@ -325,9 +325,9 @@ func TestQuietDestinationWithStuckEventsIsNotFailing(t *testing.T) {
 	h.Node.Advance(10 * time.Minute)
 	check := func() {
 		t.Helper()
-		wantText(b, apitest.DemoPage, "1 event that keeps failing", "!1 failing", "!behind on deliveries")
+		wantText(b, apitest.DemoPage, "1 event that has failed at least three times", "!1 failing", "!behind on deliveries")
 		for _, page := range []string{apitest.SourcePages, stripePage, stripePage + "/destinations/default"} {
-			wantText(b, page, "Partly stuck", "!Failing", "!1 failing")
+			wantText(b, page, "1 event is retrying.", "!Failing", "!1 failing")
 		}
 	}
 	check()
@@ -336,7 +336,7 @@ func TestQuietDestinationWithStuckEventsIsNotFailing(t *testing.T) {
 
 	h.add("user.created", fsm.DeliveryRetry)
 	wantText(b, apitest.DemoPage, "has delivered nothing", "Sources 1 failing")
-	wantText(b, apitest.SourcePages, "The only source is failing.", "!Partly stuck")
+	wantText(b, apitest.SourcePages, "The only source is failing.", "!Retrying")
 }
 
 func TestQuietDestinationWithoutConnectionIsFailing(t *testing.T) {
@@ -363,14 +363,14 @@ func TestQuietDestinationWithoutConnectionIsFailing(t *testing.T) {
 	b.Submit(eventsPage+"/"+old.ID.String()+"/replay", "", 200)
 	h.Node.Advance(10 * time.Minute)
 	wantText(b, apitest.DemoPage, "(destination default) has delivered nothing", "the connection was refused",
-		"!keeps failing", "!behind on deliveries", "!(destination billing)")
-	wantText(b, stripePage+"/destinations/default", "Failing", "!Partly stuck")
+		"!has failed at least three times", "!behind on deliveries", "!(destination billing)")
+	wantText(b, stripePage+"/destinations/default", "State Failing", "!event is retrying")
 
 	t.Log("a new leader keeps the warning")
 	state = delivery.DestinationState{Breaker: "closed", InheritedFailure: failure, ConnectFailedAtMs: failure.StartedAtMs, Stuck: stuck}
-	wantText(b, apitest.DemoPage, "has delivered nothing since the leader changed", "!keeps failing")
+	wantText(b, apitest.DemoPage, "has delivered nothing since the leader changed", "!has failed at least three times")
 
 	t.Log("an inherited failure from before the last delivery does not count")
 	h.add("user.created", fsm.DeliverySucceeded)
-	wantText(b, apitest.DemoPage, "1 event that keeps failing", "!has delivered nothing")
+	wantText(b, apitest.DemoPage, "1 event that has failed at least three times", "!has delivered nothing")
 }

@@ -100,7 +100,7 @@ func deleteSource(v *visit, s *openSource) *sourceAction {
 	if n := s.Queued(); n > 0 {
 		q = question{
 			Title: s.Title + " cannot be deleted yet",
-			Text:  count(n, "event is", "events are") + " waiting for delivery. Deliver or ignore all waiting events first.",
+			Text:  count(n, "event is", "events are") + " not delivered yet. Deliver or ignore all queued and held events first.",
 		}
 	}
 	return &sourceAction{q, func(ctx context.Context) (page, error) {
@@ -119,7 +119,7 @@ func removeDestination(v *visit, s *openSource) *sourceAction {
 			"Its events stay in the list, but can no longer be replayed.",
 	}
 	if n := s.Queued(); n > 0 {
-		q.Text += " " + count(n, "event is", "events are") + " waiting, and will not be delivered."
+		q.Text += " " + count(n, "event is", "events are") + " queued or held, and will not be delivered."
 	}
 	return &sourceAction{q, func(ctx context.Context) (page, error) {
 		if err := s.confirmed(v); err != nil {
@@ -151,7 +151,7 @@ func withoutSpaces(text string) string { return strings.ReplaceAll(text, " ", ""
 
 func changeDestination(v *visit, s *openSource) *sourceAction {
 	return &sourceAction{question{
-		Title: "Destination of " + s.Title, Text: "Changes also apply to waiting events.", Verb: "Save", Inputs: s.destinationInputs(),
+		Title: "Destination of " + s.Title, Text: "Changes also apply to queued events.", Verb: "Save", Inputs: s.destinationInputs(),
 	}, func(ctx context.Context) (page, error) {
 		settings, err := v.typedDestination()
 		if err != nil {

@@ -74,7 +74,7 @@ type openSource struct {
 	ReplaysAll bool
 	// PausedUntil and PauseCause are "" unless the destination is paused.
 	PausedUntil, PauseCause string
-	// StuckLinks lead to its events that keep failing.
+	// StuckLinks lead to its stuck events.
 	StuckLinks []choice
 	// Recent are its latest events.
 	Recent []eventRow
@@ -133,7 +133,7 @@ func listSources(ctx context.Context, v *visit) (page, error) {
 	for i := range list.Sources {
 		row := v.sourceRow(&list.Sources[i], sparkHeight)
 		switch {
-		case row.State == stuckState:
+		case row.State == retryingState:
 			stuck += row.Stuck
 		case row.State.Class == "bad":
 			failing++
@@ -175,8 +175,8 @@ func (v *visit) sourceRow(s *types.Source, height int) sourceRow {
 	row.Processed = total.delivered
 	if total.all > 0 {
 		row.Delivered = sayDelivered(total.delivered, total.all)
-		row.Chart = v.chartOf(histogramToDraw(s), lastDay, height)
-		row.Chart.Label = count(total.all, "event", "events") + " in 24 hours, " + words.Number(total.delivered) + " delivered"
+		row.Chart = v.chartOf(s.Histogram, lastDay, height)
+		row.Chart.Label = count(total.all, "event", "events") + " in 24 hours, " + saySeries(row.Chart.Legend)
 	}
 
 	row.Stuck = v.stuckEvents(s)
@@ -198,24 +198,6 @@ func totalsOf(h *types.EventHistogram) (total eventTotals) {
 		total.failed += b.DeliveryFailed
 	}
 	return total
-}
-
-// histogramToDraw returns a source's histogram for its chart. While a destination is failing, its events stay queued for
-// days before they become dead letters. To show the failure sooner, the chart draws queued events as failed during that
-// time.
-func histogramToDraw(s *types.Source) *types.EventHistogram {
-	lastAttemptFailed := s.Enabled && s.Delivery.LastFailure != nil
-	if !lastAttemptFailed && len(failingDestinations(s)) == 0 {
-		return s.Histogram
-	}
-	h := *s.Histogram
-	h.Buckets = slices.Clone(h.Buckets)
-	for i := range h.Buckets {
-		b := &h.Buckets[i]
-		b.DeliveryFailed += b.Queued
-		b.Queued = 0
-	}
-	return &h
 }
 
 // noteDeadLetters counts a source's dead letters of any age, as its page does. It returns "" if there are none.
@@ -286,7 +268,7 @@ func (v *visit) sourceState(s *types.Source) (_ state, says, note string) {
 		return state{"bad", "no", "Failing"}, "Nothing delivered in 24 hours.", "nothing delivered in 24 hours"
 
 	case stuck > 0:
-		return stuckState, sayStuck(stuck), count(stuck, "event stuck", "events stuck")
+		return retryingState, sayStuck(stuck), count(stuck, "event retrying", "events retrying")
 
 	case total.all == 0:
 		return state{"idle", "wait", "Ready"}, "No events in the last 24 hours.", noteDeadLetters(s)

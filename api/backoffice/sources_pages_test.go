@@ -47,7 +47,7 @@ func TestSourcePages(t *testing.T) {
 			page := apitest.SourcePages + "/" + source().PublicID
 			b.Want(b.Send("GET", apitest.SourcePages, nil), 200, "No sources are failing.", "shop.example/in", `class="spark"`)
 			b.Submit(page+"/test", "", 200, "Received from", "0 of 2 delivered", "5 s, 5 min, 30 min")
-			b.Want(b.Send("GET", page+"/off", nil, "HX-Request: true"), 200, "<dialog", "along with 2 waiting events")
+			b.Want(b.Send("GET", page+"/off", nil, "HX-Request: true"), 200, "<dialog", "along with 2 queued events")
 			b.Submit(page+"/off", "", 200, "Disabled since", ">Enable<")
 			b.Submit(page+"/on", "", 200, ">Disable<")
 			b.Submit(page+"/destination", "callbackUrl=nowhere", 400, `value="nowhere"`, `role="alert"`)
@@ -76,7 +76,7 @@ func TestSourcePages(t *testing.T) {
 				}
 			}
 
-			b.Submit(page+"/delete", "name=paddle", 409, "2 events are waiting")
+			b.Submit(page+"/delete", "name=paddle", 409, "2 events are not delivered yet")
 			b.Submit(apitest.SourcePages+"/new?provider=paypal", "secret=WH1&name=eu", 200, "only PayPal can send a test")
 			remove := apitest.SourcePages + "/" + n.Directory().Sources(1)[1].PublicID + "/delete"
 			b.Submit(remove, "name=paypal", 400, "the name does not match paypal/eu")
@@ -85,7 +85,8 @@ func TestSourcePages(t *testing.T) {
 
 			stripe := apitest.SourcePages + "/" + apitest.MakeSource(t, s, key, `{"provider":"stripe","secrets":["x"]}`).ID
 			b.Want(b.Send("GET", "/backoffice/t/demo/events?provider=stripe", nil), 200, "/webhooks/stripe", stripe+"/test")
-			b.Submit(stripe+"/chargeback", "amount=42&currency=eur&finalStatus=won", 200, "chargeback.opened", "chargeback.won")
+			b.Submit(stripe+"/chargeback", "amount=42&currency=eur&finalStatus=won", 200, "charge.dispute.created", "charge.dispute.closed")
+			b.Want(b.Send("GET", eventsPage+"?type=chargeback.won", nil), 200, "charge.dispute.closed")
 		})
 	}
 }

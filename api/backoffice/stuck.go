@@ -12,10 +12,7 @@ import (
 // source_failing waits equally long.
 const outageAfter = time.Minute
 
-// stuckState is the state of a source that delivers some events while others are stuck.
-var stuckState = state{"warn", "wait", "Partly stuck"}
-
-// stuckEvents counts a source's events that keep failing. At a destination that reports none, the queued events count if
+// stuckEvents counts a source's stuck events. At a destination that reports none, the queued events count if
 // they all wait for a later attempt.
 func (v *visit) stuckEvents(s *types.Source) (events int64) {
 	deliveries := []types.SourceDelivery{s.Delivery}
@@ -75,7 +72,7 @@ func (v *visit) stuckLinks(of types.EventFilter, stuck *types.StuckEvents) []cho
 	}
 }
 
-// StuckText describes the destination's events that keep failing, or returns "".
+// StuckText describes the destination's stuck events, or returns "".
 func (s *openSource) StuckText() string {
 	stuck := s.Delivery.Stuck
 	if stuck == nil {

@@ -20,14 +20,14 @@ type warningRow struct {
 	types.Warning
 	State state
 	// Subject is the beginning of the warning's text, which names what the warning is about. Rest is the remaining text.
-	// Aside is a short note that is shown next to the text, such as "3 events wait".
+	// Aside is a short note that is shown next to the text, such as "3 events queued".
 	Subject, Rest, Aside string
 	// Path is the page with the details, and menu is that page's name in the navigation.
 	Path, menu string
 	// Links replace Path in the list "Needs attention", if there are any.
 	Links []choice
 	// The navigation's link to that page has a badge with a number. badgeCount is what this warning adds to the number, and
-	// badgeKind is a word for the counted items, such as "failed".
+	// badgeKind is a word for the counted items, such as "lapsed".
 	badgeCount int64
 	badgeKind  string
 }
@@ -103,7 +103,7 @@ func (v *visit) warningRow(w types.Warning) warningRow {
 	r.linkTo("Cluster", clusterPath)
 	if w.SourceID != "" {
 		r.linkTo("Sources", v.Path("sources", w.SourceID)+destinationPath(w.Destination))
-		r.Aside = count(w.Count, "event waiting", "events waiting")
+		r.Aside = count(w.Count, "event queued", "events queued")
 	} else if !w.Since.IsZero() && w.Tenant != "" {
 		r.Aside = "oldest " + age
 	}
@@ -124,7 +124,7 @@ func (v *visit) warningRow(w types.Warning) warningRow {
 	case "deliveries_late":
 		r.State = state{"warn", "wait", "Late"}
 	case "events_stuck":
-		r.State = state{"warn", "wait", "Stuck"}
+		r.State = retryingState
 		r.Aside = "oldest " + age
 		provider, source, _ := strings.Cut(w.Target, "/")
 		r.Links = v.stuckLinks(types.EventFilter{Provider: provider, Source: source, Destination: w.Destination}, w.Stuck)
@@ -134,11 +134,9 @@ func (v *visit) warningRow(w types.Warning) warningRow {
 			r.Aside = "for " + age // since the last attempt, so the event itself is days older
 		}
 		r.linkTo("Events", v.Path("events")+"?status=delivery_failed")
-		r.setBadge(w.Count, "failed")
 	case "events_held":
 		r.State = state{"warn", "hold", "Held"}
 		r.linkTo("Events", v.Path("events")+"?status=held")
-		r.setBadge(w.Count, "held")
 	case "locks_lapsed":
 		r.State = state{"warn", "hold", "Lapsed"}
 		r.linkTo("Records", v.Path("records"))
@@ -254,33 +252,6 @@ type nodeSquares struct {
 	Label   string
 	Width   int
 	Squares []chartBar
-}
-
-// withBadge adds a badge to a link of the navigation. The badge says how many items on the linked page need attention. The
-// link to the cluster page shows the health of the nodes.
-func (v *visit) withBadge(item menuItem) menuItem {
-	for _, w := range v.Warnings() {
-		if w.menu != item.Name || w.badgeCount <= 0 {
-			continue
-		}
-		item.Count += w.badgeCount
-		item.Kind = cmp.Or(item.Kind, w.badgeKind)
-		if item.Kind != w.badgeKind { // the badge counts several kinds
-			item.Kind = "to check"
-		}
-		if item.Name == "Events" { // no tab lists both failed and held events, so the badge counts and opens the worse ones
-			item.Path = w.Path
-			break
-		}
-	}
-	if item.Name == "Sources" {
-		item.Count = v.failingSources
-		item.Kind = "failing"
-	}
-	if item.Path == clusterPath && v.session != nil {
-		item.Nodes = v.nodeSquares()
-	}
-	return item
 }
 
 // nodeSquares draws the health of the nodes. It returns nil if the API fails, or knows no node.

@@ -355,7 +355,7 @@ func sayResponse(a *types.Attempt) string {
 func sayHeld(waiting int64) string {
 	with := ""
 	if waiting > 0 {
-		with = ", along with " + count(waiting, "waiting event", "waiting events") + ","
+		with = ", along with " + count(waiting, "queued event", "queued events") + ","
 	}
 	return "New events are still accepted. They are held" + with + " until you enable it again."
 }
@@ -472,7 +472,7 @@ func sayEvents(failed, all int64, within string) string {
 func sayUndelivered(n *types.StatusCounts) string {
 	waiting := n.Queued + n.Held
 	ofAll := " of " + words.Number(allOf(n))
-	wait := words.Form(waiting, " is", " are") + " waiting for delivery."
+	wait := words.Form(waiting, " is", " are") + " not delivered yet."
 	switch {
 	case waiting == 0:
 		return ""
@@ -484,7 +484,7 @@ func sayUndelivered(n *types.StatusCounts) string {
 }
 
 // sayStuck says how many events wait for a retry.
-func sayStuck(events int64) string { return count(events, "event is", "events are") + " stuck." }
+func sayStuck(events int64) string { return count(events, "event is", "events are") + " retrying." }
 
 // sayNewEvents announces events that the list does not show yet.
 func sayNewEvents(n int) string {

@@ -13,7 +13,8 @@ import (
 // plainType matches the event types that need no quotes, in a sentence or in any shell. The sender chooses the type.
 var plainType = regexp.MustCompile(`^\w[\w.:/-]*$`)
 
-// Describe returns a text such as "2 events of type order.paid that keep failing: the last response had status 500".
+// Describe returns a text such as "2 events of type order.paid that have failed at least three times: the last response had
+// status 500". It does not claim that they still fail, because the cause may have ended since their last attempts.
 // otherTypes says that only some of the events have eventType. lastStatus is shown if lastError is "".
 func Describe(count int64, eventType string, otherTypes bool, lastError string, lastStatus int) string {
 	kind := eventType
@@ -29,7 +30,7 @@ func Describe(count int64, eventType string, otherTypes bool, lastError string, 
 		text += " of type " + kind
 	}
 	why := cmp.Or(lastError, fmt.Sprint("the last response had status ", lastStatus))
-	return text + words.Form(count, " that keeps failing: ", " that keep failing: ") + why
+	return text + words.Form(count, " that has", " that have") + " failed at least three times: " + why
 }
 
 // Filter returns flags of `events list` that select all the stuck events, and as few other queued events as possible. The

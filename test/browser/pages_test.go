@@ -50,30 +50,33 @@ func (b *tab) show(v view) {
 	b.do("resizing", chromedp.EmulateViewport(v.width, 900))
 }
 
-// TestEveryPage finds no violation of accessibility rules, no message in the console, no overlap and no sideways scrolling.
-func TestEveryPage(t *testing.T) {
-	testcluster.Nightly(t)
-	t.Parallel()
+// checkPage checks the open page in each view. It waits for a text, so that it cannot pass on an error page.
+func (b *tab) checkPage(name, says string) {
+	t := b.t
+	t.Helper()
 	axe, err := os.ReadFile("node_modules/axe-core/axe.min.js")
 	if err != nil {
 		testcluster.Missing(t, "axe-core is not installed: run npm ci")
 	}
+	b.see(says)
+	assert.MustGet(evaluate[bool](b, string(axe)+`; if (typeof paused === 'boolean') paused = true; true`)) // no live update while axe reads
+	for _, v := range checkedViews() {
+		b.show(v)
+		for _, fault := range assert.MustGet(evaluate[[]string](b, faults)) {
+			t.Errorf("%s, %d px, %s: %s", name, v.width, v.theme, fault)
+		}
+	}
+	b.checkOverlaps(name, 390, 1280)
+	b.photograph(name)
+}
+
+// TestEveryPage finds no violation of accessibility rules, no message in the console, no overlap and no sideways scrolling.
+func TestEveryPage(t *testing.T) {
+	testcluster.Nightly(t)
+	t.Parallel()
 	b := openTab(t, true)
 	d := startDev(t)
-	// check waits for a text, so that it cannot pass on an error page.
-	check := func(name, says string) {
-		t.Helper()
-		b.see(says)
-		assert.MustGet(evaluate[bool](b, string(axe)+`; if (typeof paused === 'boolean') paused = true; true`)) // no live update while axe reads
-		for _, v := range checkedViews() {
-			b.show(v)
-			for _, fault := range assert.MustGet(evaluate[[]string](b, faults)) {
-				t.Errorf("%s, %d px, %s: %s", name, v.width, v.theme, fault)
-			}
-		}
-		b.checkOverlaps(name, 390, 1280)
-		b.photograph(name)
-	}
+	check := b.checkPage
 	visit := func(name, path, says string) {
 		t.Helper()
 		b.open(d.Nodes[0].URL + path)
@@ -113,7 +116,7 @@ func TestEveryPage(t *testing.T) {
 	b.click("Mark as completed")
 	check("record-done", "Cancel")
 	visit("events", demo+"/events", "failed")
-	b.click("chargeback")
+	b.click("charge.dispute")
 	check("event-open", "Payload")
 	visit("event", demo+"/events/"+event, "read-only")
 	b.open(d.Nodes[0].URL + demo + "/events?status=delivery_failed")
@@ -149,7 +152,7 @@ func TestEveryPage(t *testing.T) {
 	check("source-destinations", "Enable all")
 	b.click("View events")
 	check("events-destinations", "Unmatched")
-	b.click("chargeback.opened")
+	b.click("charge.dispute.created")
 	check("event-destinations", "Other destinations")
 	visit("key-new", demo+"/keys/new", "Create key")
 	b.fill("name", "Checkout service")
@@ -185,11 +188,11 @@ func (b *tab) photograph(name string) {
 	if *shots == "" {
 		return
 	}
-	for _, v := range []view{{390, "dark"}, {1440, "light"}} {
+	for _, v := range []view{{390, "light"}, {390, "dark"}, {1440, "dark"}, {1440, "light"}} {
 		b.show(v)
 		assert.MustGet(evaluate[bool](b, `scrollTo(0, 0), true`))
 		picture := assert.MustGet(chromedp.Run(b.ctx, chromedp.FullScreenshot(100)))
-		if err := os.WriteFile(filepath.Join(*shots, fmt.Sprintf("%s-%d.png", name, v.width)), picture, 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(*shots, fmt.Sprintf("%s-%d-%s.png", name, v.width, v.theme)), picture, 0o644); err != nil {
 			b.t.Fatal(err)
 		}
 	}

@@ -20,12 +20,13 @@ import (
 
 const handlerError = "column paid_at does not exist"
 
-// incident is a shop whose handler fails for invoices until it is fixed. Its source has the default retry schedule.
+// incident is a shop whose handler fails for one event type until it is fixed. Its source has the default retry schedule.
 type incident struct {
 	shop
-	clock    *pastClock
-	fixed    atomic.Bool
-	invoices atomic.Int64 // that the handler has accepted
+	clock       *pastClock
+	failingType string
+	fixed       atomic.Bool
+	invoices    atomic.Int64 // that the handler has accepted
 }
 
 // TestRetryWhatFailedLastNight notices a failure, finds its cause, fixes the handler, retries, and sees the warnings end.
@@ -34,7 +35,7 @@ func TestRetryWhatFailedLastNight(t *testing.T) {
 	t.Parallel()
 	b := openTab(t, true)
 	d, clock := startDevInThePast(t, 110*time.Hour)
-	in := startIncident(t, d, clock)
+	in := startIncident(t, d, clock, "invoice.paid")
 	in.sendInvoices(3) // these become dead letters
 	in.runUntil(30 * time.Hour)
 	in.sendInvoices(2)
@@ -45,16 +46,16 @@ func TestRetryWhatFailedLastNight(t *testing.T) {
 	b.open(d.Nodes[0].URL + "/backoffice/t/demo")
 	b.fill("key", d.adminToken)
 	b.click("Sign in")
-	b.see("6 events of type invoice.paid that keep failing: the last response had status 500")
+	b.see("6 events of type invoice.paid that have failed at least three times: the last response had status 500")
 	b.see("3 events could not be delivered")
 	b.checkOnPhone("retry-overview", ".stuck-links a")
 	b.click("View the latest failure")
 	b.see(handlerError)
 
 	b.click("Sources")
-	b.see("Partly stuck")
+	b.see("6 events are retrying.")
 	b.click("stripe")
-	b.see("that keep failing")
+	b.see("that have failed at least three times")
 	b.checkOnPhone("retry-source", ".stuck-links a")
 
 	b.click("Overview")
@@ -66,10 +67,16 @@ func TestRetryWhatFailedLastNight(t *testing.T) {
 	b.checkOnPhone("retry-queued", listControls)
 
 	in.fixed.Store(true)
-	b.fill("from", "16h")
-	b.fill("to", "2h")
+	b.pickTime("from", clock.now().Add(-16*time.Hour))
+	b.pickTime("to", clock.now().Add(-2*time.Hour))
+	b.awaitPoll() // which must keep what was picked
+	b.click("Any time")
+	b.click("Apply")
+	b.seeRows(4, "Retrying")
+	b.fill("type", "*")
 	b.awaitPoll() // which must keep what was typed
 	b.click("Filter")
+	b.await(`new URLSearchParams(location.search).get('type').includes('*')`)
 	b.seeRows(4, "Retrying")
 	b.click("Retry all 4")
 	b.see("Retry 4 queued events now?")
@@ -79,7 +86,7 @@ func TestRetryWhatFailedLastNight(t *testing.T) {
 	b.see("Started a retry of 4 events.")
 	in.awaitInvoices(4)
 
-	b.click("Selected period")
+	b.await(`document.querySelector('[popovertarget=range]').click(), true`)
 	b.click("Any time")
 	b.seeRows(2, "Retrying")
 	b.click("Retry all 2")
@@ -101,13 +108,13 @@ func TestRetryWhatFailedLastNight(t *testing.T) {
 
 	b.click("Overview")
 	b.see("Duplicates stopped")
-	b.await(`!/keeps? failing|could not be delivered/.test(document.body.innerText)`)
+	b.await(`!/failed at least|could not be delivered/.test(document.body.innerText)`)
 	b.click("Sources")
 	b.see("Delivering")
 }
 
-func startIncident(t *testing.T, d *dev, clock *pastClock) *incident {
-	in := &incident{shop: shop{t: t, node: d.Nodes[0].URL, admin: d.admin.ForTenant("demo")}, clock: clock}
+func startIncident(t *testing.T, d *dev, clock *pastClock, failingType string) *incident {
+	in := &incident{shop: shop{t: t, node: d.Nodes[0].URL, admin: d.admin.ForTenant("demo")}, clock: clock, failingType: failingType}
 	service := httptest.NewServer(in)
 	t.Cleanup(service.Close)
 	in.source = assert.MustGet(in.admin.CreateSource(t.Context(), types.NewSource{
@@ -119,7 +126,7 @@ func startIncident(t *testing.T, d *dev, clock *pastClock) *incident {
 func (in *incident) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	body, _ := io.ReadAll(r.Body)
 	switch {
-	case !strings.Contains(string(body), "invoice.paid"):
+	case !strings.Contains(string(body), in.failingType):
 	case in.fixed.Load():
 		in.invoices.Add(1)
 	default:
@@ -195,7 +202,7 @@ func (b *tab) seeRows(n int, pattern string) {
 }
 
 // listControls selects the tabs, the filters and the bulk actions of the list of events.
-const listControls = ".tabs a, .event-fields :is(label, button), .filters :is(.pick, .button)"
+const listControls = ".tabs a, .event-fields > :not([type=hidden]), .event-filters > .pick, .bulk > :is(.pick, .button)"
 
 // checkOnPhone checks that a phone shows the selected elements without scrolling.
 func (b *tab) checkOnPhone(name, selector string) {

@@ -79,7 +79,7 @@ func screenshotsOf(s *shop) []screenshot {
 		{
 			file: "docs/images/backoffice-events.png", path: pages + "/events?last=hour",
 			width: pageWidth, last: "#rows tbody tr:nth-child(8)",
-			shows: []string{"3 of 55 failed", "payment.succeeded", "→ billing"},
+			shows: []string{"3 of 55 failed", "payment_intent.succeeded", "→ billing"},
 		},
 		{
 			file: "docs/images/backoffice-event.png", path: pages + "/events/" + s.deadLetter,
@@ -105,11 +105,6 @@ func screenshotsOf(s *shop) []screenshot {
 			file: "docs/images/backoffice-keys.png", path: pages + "/keys",
 			width: pageWidth, last: "main > section",
 			shows: []string{"Checkout service", "Active sign-in links", "support"},
-		},
-		{
-			file: "api/backoffice/screenshot.png", path: pages + "/events?last=hour&event=" + s.deadLetter,
-			width: drawerWidth, last: "#rows tbody tr:nth-child(4)",
-			shows: []string{"3 of 55 failed", "Replay", "Attempt 3", billingError},
 		},
 		{
 			file: "docs/examples/tutorial/record.png", path: "/backoffice/t/demo/record?scope=charge-order&key=order-4",

@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -66,6 +67,54 @@ func TestWooCommerceNeedsNoJSON(t *testing.T) {
 	updateWooCommerceOrder(t, webhookURL, "30.00", http.StatusOK)
 	b.click("View events")
 	b.see("order.updated") // the form has kept typeHeader
+}
+
+// TestFormShowsOnlyTheChosenMethod also changes the method after its fields were filled in.
+func TestFormShowsOnlyTheChosenMethod(t *testing.T) {
+	t.Parallel()
+	for _, script := range []bool{true, false} {
+		t.Run(fmt.Sprint("script=", script), func(t *testing.T) {
+			b := openTab(t, script)
+			d := startDev(t)
+			b.signIn(d)
+			b.click("Add a source")
+			b.click("Generic")
+			b.chooseMethod("", "hmacHeader hmacEncoding hmacHash hmacPrefix")
+			b.fill("hmacHeader", "X-Abandoned")
+			b.chooseMethod("basic", "")
+			b.chooseMethod("query", "tokenName")
+			b.chooseMethod("header", "tokenName tokenPrefix")
+			b.fill("tokenName", "X-Key")
+			b.click("Challenge")
+			b.fill("challenge", "check")
+			b.click("Challenge")
+			b.click("Name, rate limit")
+			b.fill("options", `{"token":{"idPointer":"/uuid"}}`)
+			b.fill("secret", "any text")
+			b.fill("callbackUrl", "http://"+testcluster.FreeAddress(t))
+			b.click("Add Generic")
+			if !script {
+				b.see("a token cannot be combined with a signature")
+				b.see("Signature header")
+				b.await(`document.querySelector('#hmacHeader').value = '', true`)
+				b.fill("secret", "any text")
+				b.click("Add Generic")
+			}
+			b.see("Copy the signing secret now")
+
+			source := assert.MustGet(d.admin.ForTenant("demo").Sources(t.Context(), types.SourceQuery{})).Sources[0]
+			const want = `{"token":{"header":"X-Key","idPointer":"/uuid"},"challenge":{"query":"check"}}`
+			assert.Equal(t, "options", string(assert.MustGet(json.Marshal(source.Options))), want)
+		})
+	}
+}
+
+// chooseMethod selects a verification method, and waits until exactly the named fields are visible.
+func (b *tab) chooseMethod(method, fields string) {
+	b.t.Helper()
+	b.await(fmt.Sprintf(`document.querySelector('[name=proof][value=%q]').click(), true`, method))
+	const visible = `[...document.querySelectorAll('.verification .field [name]')].filter(e => e.checkVisibility())`
+	b.await(fmt.Sprintf(`%s.map(e => e.name).join(' ') === %q`, visible, fields))
 }
 
 // updateWooCommerceOrder sends a webhook as WooCommerce does when the total of an order changes.

@@ -11,5 +11,6 @@ func TestFilterNamesTheZoneOfItsList(t *testing.T) {
 	b.open(d.Nodes[0].URL + "/backoffice/t/demo/events?from=2026-01-01")
 	b.await(`remember('zone', 'Pacific/Guam'), true`)
 	b.see("Received since 1 Jan 2026 00:00 ChST.")
+	b.click("Since 1 Jan")
 	b.see("From (ChST)")
 }

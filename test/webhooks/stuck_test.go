@@ -50,7 +50,7 @@ func TestStuckEventIsSeen(t *testing.T) {
 		}, func() string { return output })
 	}
 	const (
-		text   = "1 event of type payment.succeeded that keeps failing: the last response had status 500"
+		text   = "1 event of type payment.succeeded that has failed at least three times: the last response had status 500"
 		filter = "--status queued --provider generic --source default --type payment.succeeded --tenant acme"
 		retry  = "events replay --yes " + filter
 	)
@@ -74,7 +74,7 @@ func TestStuckEventIsSeen(t *testing.T) {
 	t.Log("a new leader warns, too")
 	c.Leader().Kill()
 	c.RestartAll()
-	await("doctor", "! acme: generic/default has "+text+".\n")
+	await("doctor", "! acme: generic/default has "+text+"; the next attempt is ")
 	backup := filepath.Join(t.TempDir(), "backup")
 	harness.MustCommand(t, c.Leader(), "snapshot", "save", backup)
 
@@ -82,7 +82,7 @@ func TestStuckEventIsSeen(t *testing.T) {
 	fixed.Store(true)
 	run(retry)
 	await("source list --tenant acme", "  ok  ")
-	if output := run("doctor"); strings.Contains(output, "keeps failing") {
+	if output := run("doctor"); strings.Contains(output, "has failed at least three times") {
 		t.Errorf("doctor still warns:\n%s", output)
 	}
 

@@ -91,6 +91,13 @@ addEventListener('input', e => {
   for (const li of list?.children ?? []) li.hidden = !`${li.textContent} ${li.dataset.also}`.toLowerCase().includes(q)
 })
 
+// The style sheet hides the fields of the other verification methods. Once disabled, they keep their text, but are not sent.
+function disableHiddenMethods() {
+  for (const fields of document.querySelectorAll('[data-method]')) fields.disabled = getComputedStyle(fields).display === 'none'
+}
+addEventListener('change', disableHiddenMethods)
+addEventListener('submit', disableHiddenMethods, true) // a browser restores a form without a change event
+
 // One choice of language for all samples, kept for the next visit.
 const speak = language => { for (const r of document.querySelectorAll(`[data-lang][value="${language}"]`)) r.checked = true }
 speak(localStorage.language)

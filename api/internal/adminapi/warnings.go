@@ -48,7 +48,7 @@ func (a *API) MonitorView() (view warnings.View, date time.Time, ok bool) {
 	n := *attached
 	view = warnings.View{
 		Node: n, Admin: true, Leads: n.IsLeader(),
-		Delivery: a.Gateway.DeliveryOf, Inherited: a.inheritedFailure, NewestStuckMs: a.newestStuckMs,
+		Delivery: a.Gateway.DeliveryOf, Inherited: a.inheritedFailure, NewestStuckMs: a.newestStuckMs, StuckDueMs: a.stuckDueMs,
 		ConnectFailedAtMs: a.connectFailedAtMs, Refusing: a.Gateway.RefusalsOfSources(),
 	}
 	return view, n.Date(), true
@@ -60,6 +60,8 @@ func (a *API) inheritedFailure(s *fsm.Source) fsm.Attempt {
 
 func (a *API) newestStuckMs(s *fsm.Source) int64 { return a.Gateway.Destination(s).Stuck.NewestMs }
 
+func (a *API) stuckDueMs(s *fsm.Source) int64 { return a.Gateway.Destination(s).Stuck.DueMs }
+
 func (a *API) connectFailedAtMs(s *fsm.Source) int64 {
 	return a.Gateway.Destination(s).ConnectFailedAtMs
 }
@@ -70,6 +72,7 @@ func (req *request) warningsView() warnings.View {
 		Month:             func(id fsm.TenantID) *types.MonthUsage { return tenantapi.MonthOf(req.Node(), id) },
 		Inherited:         req.api.inheritedFailure,
 		NewestStuckMs:     req.api.newestStuckMs,
+		StuckDueMs:        req.api.stuckDueMs,
 		ConnectFailedAtMs: req.api.connectFailedAtMs,
 		Refusing:          req.api.Gateway.RefusalsOfSources(),
 	}

@@ -58,6 +58,8 @@ type View struct {
 	Inherited func(*fsm.Source) fsm.Attempt
 	// NewestStuckMs returns when the newest stuck event was received, or 0. Unlike Delivery, it does not lock the state machine.
 	NewestStuckMs func(*fsm.Source) int64
+	// StuckDueMs returns delivery.StuckEvents.DueMs.
+	StuckDueMs func(*fsm.Source) int64
 	// ConnectFailedAtMs returns delivery.DestinationState.ConnectFailedAtMs.
 	ConnectFailedAtMs func(*fsm.Source) int64
 	// Refusing returns the same as the field Refusing of Intake, at less cost.

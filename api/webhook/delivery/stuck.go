@@ -25,6 +25,8 @@ type StuckEvents struct {
 	Count int64
 	// SinceMs and NewestMs are when the oldest and the newest of them were received.
 	SinceMs, NewestMs int64
+	// DueMs is when the first of their next attempts is due, on the cluster clock. A pause of the destination may delay it.
+	DueMs int64
 	// Event is the one that failed last. Type is the provider's name for its type, and LastFailure is that attempt.
 	Event       fsm.EventID
 	Type        string
@@ -40,6 +42,9 @@ func (s *StuckEvents) add(e *fsm.Event) {
 		s.SinceMs = e.ReceivedAtMs
 	}
 	s.NewestMs = max(s.NewestMs, e.ReceivedAtMs)
+	if isFirst || e.NextAtMs < s.DueMs {
+		s.DueMs = e.NextAtMs
+	}
 	kind := cmp.Or(e.RawType, e.Type)
 	if !isFirst && kind != s.Type {
 		s.OtherTypes = true

@@ -78,6 +78,19 @@ func TestOneFailingTypeIsNoticed(t *testing.T) {
 	}
 }
 
+func TestStuckEventsReportTheirFirstNextAttempt(t *testing.T) {
+	t.Parallel()
+	playStuck(t, "two events", func(t *testing.T, s watchedScene, first fsm.EventID) {
+		s.send(1, "bad", "order.paid")
+		s.deliverFor(7*time.Minute, 10*time.Second)
+		second := s.stuck().Event
+		assert.Equal(t, "stuck events", s.stuck().Count, 2)
+		assert.Equal(t, "due", s.stuck().DueMs, min(s.event(first).NextAtMs, s.event(second).NextAtMs))
+		s.retry(first)
+		assert.Equal(t, "due after a retry", s.stuck().DueMs, s.event(second).NextAtMs)
+	})
+}
+
 func TestWhatEndsAStuckEvent(t *testing.T) {
 	t.Parallel()
 	playStuck(t, "not a new leader", func(t *testing.T, s watchedScene, _ fsm.EventID) {

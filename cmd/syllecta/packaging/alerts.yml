@@ -362,7 +362,7 @@ groups:
         for: 20m
         labels: {severity: ticket}
         annotations:
-          summary: "Some events of {{ $labels.job }} keep failing at their destination. Run syllecta doctor to see which."
+          summary: "Some events of {{ $labels.job }} have failed at least three times. Run syllecta doctor to see which, and their next attempt."
           runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#some-events-keep-failing
 
       - alert: SyllectaEventsFailed

@@ -469,11 +469,11 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: bad}
             exp_annotations:
-              summary: Some events of bad keep failing at their destination. Run syllecta doctor to see which.
+              summary: Some events of bad have failed at least three times. Run syllecta doctor to see which, and their next attempt.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#some-events-keep-failing
           - exp_labels: {severity: ticket, job: quiet}
             exp_annotations:
-              summary: Some events of quiet keep failing at their destination. Run syllecta doctor to see which.
+              summary: Some events of quiet have failed at least three times. Run syllecta doctor to see which, and their next attempt.
               runbook_url: https://github.com/syllecta/syllecta/blob/main/docs/emergencies/failed-deliveries.md#some-events-keep-failing
       - {alertname: SyllectaEventsStuck, eval_time: 33m, exp_alerts: []}
 

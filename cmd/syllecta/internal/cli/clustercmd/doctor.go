@@ -34,7 +34,7 @@ balancer, this machine does not need direct access to the nodes.
 
 In the output, ✕ marks something that is failing now, and ! marks something that may fail soon. A
 note appears if scheduled backups are not configured. Notes do not affect the exit code, and neither
-does the warning about single events that keep failing.
+does the warning about single events that have failed at least three times.
 
 The command exits with 0 if everything is healthy, 1 if something needs attention, 4 if the admin
 token is rejected, and 6 if no node responds.

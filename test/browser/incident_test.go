@@ -1,0 +1,83 @@
+package browser
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+// TestIncidentAtAGlance sends a day's events, of which all checkouts have failed for 13 hours.
+func TestIncidentAtAGlance(t *testing.T) {
+	testcluster.Nightly(t)
+	t.Parallel()
+	const checkout = "checkout.session.completed"
+	b := openTab(t, true)
+	d, clock := startDevInThePast(t, 25*time.Hour)
+	in := startIncident(t, d, clock, checkout)
+	in.sendDay(13 * time.Hour)
+	assert.MustGet(d.admin.CreateTenant(t.Context(), types.NewTenant{Slug: "bystander"}))
+
+	pages := d.Nodes[0].URL + "/backoffice/t/"
+	b.open(pages + "bystander")
+	b.fill("key", d.adminToken)
+	b.click("Sign in")
+	b.see("Claim a key, or receive a webhook.")
+	b.await(`document.querySelector('.rail .count') === null`)
+
+	b.open(pages + "demo")
+	b.await(`/^\d+ events are retrying\.$/.test(document.querySelector('.says').innerText)`)
+	b.await(`/\d+ retrying/.test(document.querySelector('#to-events').innerText)`)
+	b.checkPage("incident-overview", "the next attempt is")
+	b.open(pages + "demo/sources")
+	b.checkPage("incident-sources", "events are retrying.")
+	b.click("stripe")
+	b.checkPage("incident-source", "not delivered yet")
+
+	for _, status := range []string{"queued", ""} {
+		b.open(pages + "demo/events?status=" + status)
+		b.checkPage("incident-events-"+status, checkout)
+		b.show(view{1280, "light"})
+		b.await(`new Set([...document.querySelectorAll('.event-filters > .pick, .event-fields button')].map(e => e.offsetTop)).size === 1`)
+		b.await(`document.querySelector('#rows tbody tr').getBoundingClientRect().top < 0.4 * innerHeight`)
+		b.await(`Math.abs(parseFloat(document.querySelector('rect.pending').getAttribute('x')) - 100 * 11 / 24) < 6`)
+	}
+	b.click("Last 24 hours")
+	b.see("From (")
+	b.checkOnPhone("incident-time", "#range :is(a, label, button)")
+
+	latest := assert.MustGet(in.admin.Source(t.Context(), in.source.ID, types.SourceQuery{})).Delivery.Stuck.EventID
+	b.show(view{drawerWidth, "light"})
+	b.open(pages + "demo/events?event=" + latest)
+	b.see(handlerError)
+	b.publish(screenshot{file: "api/backoffice/screenshot.png", width: drawerWidth, last: "#rows tbody tr:nth-child(7)"})
+}
+
+// sendDay sends events every half hour until the present. The handler breaks at the given time before the end.
+func (in *incident) sendDay(brokenFor time.Duration) {
+	for step := 48; step >= 0; step-- {
+		behind := time.Duration(step)*30*time.Minute + 10*time.Minute
+		in.clock.set(behind)
+		in.fixed.Store(behind > brokenFor)
+		orders := 3 + min(step, 48-step)/5 + step*step%7/2 // peaks in the middle of the day
+		for range orders {
+			in.sendAt(in.clock.now(), stripeEvent("payment_intent.succeeded", "pi_", knownCustomer))
+			in.sendAt(in.clock.now(), stripeEvent(in.failingType, "cs_", knownCustomer))
+		}
+		in.awaitAttempts()
+	}
+	// Let the newest events fail three times, too. Otherwise the lack of further traffic would soon look like an outage.
+	for _, behind := range []time.Duration{8 * time.Minute, 0} {
+		in.clock.set(behind)
+		in.awaitAttempts()
+	}
+}
+
+// pickTime sets a field of the type datetime-local, whose keyboard input depends on the browser's language.
+func (b *tab) pickTime(name string, at time.Time) {
+	b.t.Helper()
+	b.await(fmt.Sprintf(`document.querySelector('[type=datetime-local][name=%s]').value = %q, true`, name, at.Format("2006-01-02T15:04")))
+}
