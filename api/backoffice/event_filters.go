@@ -27,7 +27,7 @@ func (l *eventList) addFilters(v *visit, sources *types.SourceList) {
 }
 
 func (l *eventList) addTimeFilter(v *visit) {
-	l.Range = pick{Name: "Time", Chosen: l.window.shortName(v.Zone)}
+	l.Range = pick{Name: "Time", Chosen: l.window.shortName(v.b.cfg.Now().In(v.Zone))}
 	for _, r := range eventRanges {
 		l.Range.Choices = append(l.Range.Choices, choice{Name: r.Label, Path: l.withRange(r), Current: r == l.window.eventRange})
 	}

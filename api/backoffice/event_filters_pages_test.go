@@ -14,6 +14,7 @@ func TestPickerShowsWhatTheParametersMean(t *testing.T) {
 		{"from", "2026-12-29T2:00", "2026-12-29T02:00", "Since 29 Dec 02:00"},
 		{"from", "12h", "2026-12-30T09:00", "Since 30 Dec 09:00"},
 		{"from", "2026-12-30T03:01:30Z", "2026-12-30T12:01", "Since 30 Dec 12:01"},
+		{"from", "2025-01-02", "2025-01-02T00:00", "Since 2 Jan 2025 00:00"},
 		{"to", "yesterday", "2026-12-30T00:00", "Before 30 Dec 00:00"},
 	} {
 		picker := `type="datetime-local" name="` + c.name + `" value="` + c.picked + `"`

@@ -159,10 +159,17 @@ func apiTime(t time.Time) string {
 	return t.UTC().Format(time.RFC3339Nano)
 }
 
-// shortName returns the label of the time filter's button.
-func (w eventWindow) shortName(zone *time.Location) string {
-	from := w.from.In(zone).Format(dayAndMinute)
-	to := w.to.In(zone).Format(dayAndMinute)
+// shortName returns the label of the time filter's button, in the zone of now.
+func (w eventWindow) shortName(now time.Time) string {
+	format := func(t time.Time) string {
+		t = t.In(now.Location())
+		if t.Year() != now.Year() {
+			return t.Format("2 Jan 2006 15:04")
+		}
+		return t.Format(dayAndMinute)
+	}
+	from := format(w.from)
+	to := format(w.to)
 	isInvalid := w.from.IsZero() && w.to.IsZero()
 	switch {
 	case w.eventRange != typedRange, isInvalid:

@@ -82,6 +82,7 @@ func (v *visit) withEventsBadge(item menuItem) menuItem {
 		{"events_failed", "delivery_failed", "failed", "bad"},
 		{"events_stuck", "queued", "retrying", "warn"},
 		{"events_held", "held", "held", "warn"},
+		{"source_failing", "queued", "queued", "warn"},
 		{"deliveries_late", "queued", "queued", "warn"},
 	} {
 		if events := v.warned(b.code).items; events > 0 {

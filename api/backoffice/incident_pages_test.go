@@ -51,6 +51,7 @@ func TestChartsTellUndeliveredEventsFromDeadLetters(t *testing.T) {
 	t.Log("held events are not delivered yet either")
 	h.b.Submit(stripePage+"/off", "", 200)
 	check()
+	h.b.Want(h.b.Send("GET", apitest.SourcePages, nil), 200, `"Queued">2 (held)<`)
 }
 
 func TestHeadlineAndBadgesFollowTheWarnings(t *testing.T) {
@@ -66,7 +67,11 @@ func TestHeadlineAndBadgesFollowTheWarnings(t *testing.T) {
 	for _, e := range g.Events() {
 		failOnce(g, e)
 	}
-	h.reportStuck()
+	state := h.reportStuck()
+	state.FailingSinceMs = g.Node.NowMs - time.Hour.Milliseconds()
+	wantText(b, apitest.DemoPage, "Overview 2 destinations are failing.", "Events 2 queued Sources 1 failing")
+
+	state.FailingSinceMs = 0
 	wantText(b, apitest.DemoPage, "Overview 2 events are retrying. No duplicates", "Events 2 retrying Sources 1 retrying")
 	h.wantRows(h.link(apitest.DemoPage, "Events 2 retrying"), "2")
 

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp"
+
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -54,6 +56,28 @@ func TestIncidentAtAGlance(t *testing.T) {
 	b.open(pages + "demo/events?event=" + latest)
 	b.see(handlerError)
 	b.publish(screenshot{file: "api/backoffice/screenshot.png", width: drawerWidth, last: "#rows tbody tr:nth-child(7)"})
+
+	t.Log("the longest type does not widen a warning")
+	b.show(view{390, "light"})
+	for _, page := range []string{"demo", "demo/events"} {
+		b.open(pages + page)
+		b.await(`document.querySelector('.state + span').append('x'.repeat(256)), document.documentElement.scrollWidth <= innerWidth`)
+	}
+}
+
+func TestTimeRangeKeepsTheOtherFilters(t *testing.T) {
+	t.Parallel()
+	b := openTab(t, true)
+	d := startDev(t)
+	b.signIn(d)
+	b.do("turning the phone", chromedp.EmulateViewport(844, 340))
+	b.open(d.Nodes[0].URL + "/backoffice/t/demo/events?status=queued&provider=stripe&last=week")
+	b.fill("type", "checkout.*")
+	b.click("Last 7 days")
+	b.pickTime("from", time.Date(2026, 12, 24, 22, 0, 0, 0, time.UTC))
+	b.click("Apply")
+	b.see("Received since 24 Dec 2026 22:00")
+	b.await(`location.search === '?from=2026-12-24T22%3A00&to=&status=queued&provider=stripe&type=checkout.*&id='`)
 }
 
 // sendDay sends events every half hour until the present. The handler breaks at the given time before the end.

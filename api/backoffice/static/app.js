@@ -98,6 +98,12 @@ function disableHiddenMethods() {
 addEventListener('change', disableHiddenMethods)
 addEventListener('submit', disableHiddenMethods, true) // a browser restores a form without a change event
 
+// Applying a time range also applies the type and the id that were typed beside it.
+addEventListener('formdata', e => {
+  if (!e.target.matches('.event-times')) return
+  for (const field of document.querySelectorAll('.event-fields input:not([type=hidden])')) e.formData.set(field.name, field.value)
+}, true)
+
 // One choice of language for all samples, kept for the next visit.
 const speak = language => { for (const r of document.querySelectorAll(`[data-lang][value="${language}"]`)) r.checked = true }
 speak(localStorage.language)
