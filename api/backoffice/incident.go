@@ -12,7 +12,7 @@ import (
 const maxHeadlineSentences = 2
 
 // Incident returns the Overview's headline while something is going wrong for the tenant, and otherwise "". Warnings about
-// the future, such as a key that will expire, are no incident.
+// the future, such as a key that will expire, are no incident. Neither are lapsed locks, which the lookup recipe always leaves.
 func (v *visit) Incident() string {
 	var sentences []string
 	// Current problems come first, so that old dead letters cannot hide them.
@@ -29,7 +29,6 @@ func (v *visit) Incident() string {
 		{v.warned("source_dropping").sources, "source has dropped webhooks.", "sources have dropped webhooks."},
 		{v.warned("events_held").items, "event is held.", "events are held."},
 		{v.warned("source_unmatched").sources, "source has unmatched events.", "sources have unmatched events."},
-		{v.warned("locks_lapsed").items, "lock has lapsed.", "locks have lapsed."},
 	} {
 		if s.n > 0 && len(sentences) < maxHeadlineSentences {
 			sentences = append(sentences, count(s.n, s.one, s.many))

@@ -53,7 +53,7 @@ func TestIncidentAtAGlance(t *testing.T) {
 
 	latest := assert.MustGet(in.admin.Source(t.Context(), in.source.ID, types.SourceQuery{})).Delivery.Stuck.EventID
 	b.show(view{drawerWidth, "light"})
-	b.open(pages + "demo/events?event=" + latest)
+	b.open(pages + "demo/events?status=queued&event=" + latest)
 	b.see(handlerError)
 	b.publish(screenshot{file: "api/backoffice/screenshot.png", width: drawerWidth, last: "#rows tbody tr:nth-child(7)"})
 
