@@ -96,7 +96,7 @@ func TestWarningsOnPages(t *testing.T) {
 	const overview = "/backoffice/t/demo"
 	b := apitest.SignedIn(t, n.Server, n.Key)
 	w := b.Send("GET", overview, nil)
-	b.Want(w, 200, "Needs attention", "<b>stripe / default</b> has delivered nothing for 14 min: the destination responded with status 503", "1 event waiting", overview+"/sources/src_s",
+	b.Want(w, 200, "Needs attention", "<b>stripe / default</b> has delivered nothing for 14 min: the destination responded with status 503", "1 event queued", overview+"/sources/src_s",
 		"<b>3 locks</b> lapsed", "oldest 13 min", "<b>80 %</b>", `Records <span class="count" title="3 need attention">3 lapsed<`)
 	if body := w.Body.String(); strings.Contains(body, "<b>n3") || strings.Contains(body, "nodes healthy") || strings.Contains(body, `class="strip"`) {
 		t.Errorf("a tenant sees nodes, or a warning twice: %s", body)

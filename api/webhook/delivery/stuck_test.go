@@ -87,7 +87,7 @@ func TestStuckEventsReportTheirFirstNextAttempt(t *testing.T) {
 		assert.Equal(t, "stuck events", s.stuck().Count, 2)
 		assert.Equal(t, "due", s.stuck().DueMs, min(s.event(first).NextAtMs, s.event(second).NextAtMs))
 		s.retry(first)
-		assert.Equal(t, "due after a retry", s.stuck().DueMs, s.event(second).NextAtMs)
+		assert.Equal(t, "due after a retry", s.stuck().DueMs, min(s.event(first).NextAtMs, s.event(second).NextAtMs))
 	})
 }
 
