@@ -20,11 +20,17 @@ import (
 // ports still free when it restarts.
 const firstPort, blocks = 10_000, 560
 
+// blockedByBrowsers is a base to which Chromium refuses to connect, with ERR_UNSAFE_PORT.
+const blockedByBrowsers = 10_080
+
 // reserve reserves a free block. A block has four ranges of ten ports, which start at base, base+100, base+200 and base+300.
 // reserve returns the addresses of all these ports except base. They belong to the caller until it closes `lock`, or exits.
 func reserve() (base int, addresses []string, lock io.Closer, err error) {
 	for _, block := range rand.Perm(blocks) {
 		base = firstPort + block/10*400 + block%10*10
+		if base == blockedByBrowsers {
+			continue
+		}
 		addresses = nil
 		for i := range 40 {
 			addresses = append(addresses, fmt.Sprint("127.0.0.1:", base+i/10*100+i%10))
