@@ -45,6 +45,7 @@ func TestIncidentAtAGlance(t *testing.T) {
 		b.show(view{1280, "light"})
 		b.await(`new Set([...document.querySelectorAll('.event-filters > .pick, .event-fields button')].map(e => e.offsetTop)).size === 1`)
 		b.await(`document.querySelector('#rows tbody tr').getBoundingClientRect().top < 0.4 * innerHeight`)
+		b.await(`getComputedStyle(document.querySelector('rect.pending')).fill === 'rgb(196, 119, 0)'`) // amber
 		b.await(`Math.abs(parseFloat(document.querySelector('rect.pending').getAttribute('x')) - 100 * 11 / 24) < 6`)
 	}
 	b.click("Last 24 hours")

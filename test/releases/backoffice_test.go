@@ -39,7 +39,10 @@ func TestLastReleaseAppliesTodaysFilters(t *testing.T) {
 	c.ok(t, "POST "+tenant+"/sources", admin, object{
 		"provider": "stripe", "secrets": []string{"whsec_example"}, "callbackUrl": "http://" + testcluster.FreeAddress(t),
 	})
-	c.ok(t, "POST "+tenant+"/simulate/chargeback", admin, object{"provider": "stripe", "amount": 100, "currency": "eur"})
+	addChargeback := func() {
+		c.ok(t, "POST "+tenant+"/simulate/chargeback", admin, object{"provider": "stripe", "amount": 100, "currency": "eur"})
+	}
+	addChargeback()
 
 	b := &http.Client{Jar: assert.MustGet(cookiejar.New(nil)), Timeout: testcluster.Patience}
 	b.Jar.SetCookies(assert.MustGet(url.Parse(newNode)), []*http.Cookie{{Name: "syllecta-zone", Value: "Asia/Tokyo"}})
@@ -64,13 +67,20 @@ func TestLastReleaseAppliesTodaysFilters(t *testing.T) {
 		assert.Equal(t, times+": rows", strings.Count(page, `<tr id="evt_`), want)
 	}
 
-	link := ignoreLink.FindStringSubmatch(text(b.Get(newNode + events + apply("from=1h&to=in+1h"))))
+	// One chargeback arrives before the range, one within it, and one after the confirmation has opened.
+	from := time.Now().Add(-time.Second).UTC().Format(time.RFC3339Nano)
+	addChargeback()
+	query := assert.MustGet(url.ParseQuery(apply("to=in+1h")))
+	query.Set("from", from) // the picker's whole minutes cannot separate these events
+	link := ignoreLink.FindStringSubmatch(text(b.Get(newNode + events + query.Encode())))
 	if link == nil {
 		t.Fatal("the list has no link that ignores its events")
 	}
 	confirmation := fieldsOf(text(b.Get(newNode + link[1])))
+	time.Sleep(time.Second) // the clocks of the nodes differ a little
+	addChargeback()
 	if page := text(b.PostForm(oldNode+link[1], confirmation)); !strings.Contains(page, "Ignored 1 event.") {
-		t.Errorf("the older node did not ignore exactly one of the three events:\n%s", page)
+		t.Errorf("the older node did not ignore exactly the event within the range:\n%s", page)
 	}
 }
 
