@@ -152,7 +152,7 @@ type Config struct {
 	FileChecks []func() error
 
 	// OnLeader, if not nil, runs while this node is the leader. It must return soon after ctx ends, because the node cannot
-	// become leader again until OnLeader has returned.
+	// become leader again until OnLeader has returned. A restore also ends ctx, and OnLeader is then called again.
 	OnLeader func(ctx context.Context, n *Node)
 
 	Version string

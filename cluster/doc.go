@@ -84,6 +84,6 @@
 //
 // # Backups
 //
-// Any node makes a backup on request (backup.go), and the leader restores one (restore.go). Package internal/autobackup
-// makes the scheduled backups.
+// Any node makes a backup on request (backup.go), and the leader restores one (restore.go). A restore ends the work that began
+// before it (restore_generation.go). Package internal/autobackup makes the scheduled backups.
 package cluster

@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // applier is raft's view of the state machine (raft.FSM). Raft calls it from one goroutine, which owns eventVersion,
@@ -57,6 +58,7 @@ func newApplier(r *clusterView, clock *clusterClock, logs *raftwrap.Log, snapsho
 		clusterView: r, clock: clock, machine: fsm.New(config), eventsChanged: make(chan struct{}, 1), slots: newReadSlots(0),
 	}
 	state.applied.init()
+	state.generation.Store(generation.New())
 	r.latest.Store(state.machine.Directory())
 	a := &applier{
 		State: state, loader: loader{config: config}, interrupted: func() error { return nil },
@@ -200,7 +202,6 @@ func (a *applier) installSnapshot(rc io.ReadCloser) error {
 	if a.snapshots.Serving() {
 		a.snapshots.erasures.Note()
 	}
-	a.clusterView.latest.Store(m.Directory())
 	a.noteEvents()
 	a.resetListing()
 	a.onRestore(m.Index())
@@ -211,10 +212,15 @@ func (a *applier) installSnapshot(rc io.ReadCloser) error {
 	return nil
 }
 
-// replace makes m the current machine. The parameter epoch is the epoch of the old state. An epoch is a number that is
-// raised by a restore or a recovery. If m has another epoch, the cluster clock restarts at the time of m. Otherwise the
-// clock only moves forward. The caller holds State.mu.
-func (a *applier) replace(m *fsm.Machine, epoch uint64) {
+// replace makes m and its rows the current state, and returns the old rows. The parameter epoch is the epoch of the old
+// state. An epoch is a number that is raised by a restore or a recovery. If m has another epoch, the cluster clock restarts
+// at the time of m. Otherwise the clock only moves forward. The caller holds State.mu.
+func (a *applier) replace(m *fsm.Machine, rows *snapstore.Rows, epoch uint64) (old *snapstore.Rows) {
+	// The directory and the rows are read without the lock. So the generation ends first, and the next one begins last.
+	if !a.continuesState(m, epoch) {
+		a.Generation().End()
+		defer a.generation.Store(generation.New())
+	}
 	if m.Epoch() == epoch {
 		a.clock.raise(m.ClockMs())
 	} else {
@@ -228,6 +234,8 @@ func (a *applier) replace(m *fsm.Machine, epoch uint64) {
 	a.snapshots.Loaded()
 	a.machine = m
 	a.digests = digestLog{from: m.Index()}
+	a.clusterView.latest.Store(m.Directory())
+	return a.rows.Swap(rows)
 }
 
 // noteEvents notifies the code that delivers events, if events or sources have changed since the last call.

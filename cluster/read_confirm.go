@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // To confirm that it still leads, a leader first asks only the voters that formed the majority last time. confirmPatience is
@@ -146,9 +148,10 @@ func askAmong(voters, chosen []raft.Server, ask func(raft.Server, chan<- voterTe
 
 // servedBy reports whether this node still serves as the leader of the given term. Callers check this after a read, because
 // a restore may have replaced the state with a backup meanwhile, and that restore may never be committed. If servedBy
-// returns true, the caller has read committed state.
-func (l *leadership) servedBy(term uint64) bool {
-	return l.clusterView.IsLeader() && l.clusterView.readyTerm.Load() == term
+// returns true, the caller has read committed state, of the generation that ctx carries.
+func (l *leadership) servedBy(ctx context.Context, term uint64) bool {
+	leads := l.clusterView.IsLeader() && l.clusterView.readyTerm.Load() == term
+	return leads && !generation.Of(ctx).Ended()
 }
 
 // readLeading confirms that this node leads, calls the function `read`, and checks that the node still leads. After an
@@ -162,7 +165,7 @@ func (l *leadership) readLeading(ctx context.Context, read func()) error {
 		return err
 	}
 	read()
-	if !l.servedBy(term) {
+	if !l.servedBy(ctx, term) {
 		return ErrUnavailable
 	}
 	return nil

@@ -85,7 +85,7 @@ func (q *requests) ListLocks(ctx context.Context, query fsm.LockQuery, cursor st
 	})
 
 	next = list.cursor(query.After, more)
-	if err != nil || !q.leadership.servedBy(term) || q.state.listing.Load() != list || ctx.Err() != nil {
+	if err != nil || !q.leadership.servedBy(ctx, term) || q.state.listing.Load() != list || ctx.Err() != nil {
 		return nil, "", ErrUnavailable
 	}
 	return found, next, nil

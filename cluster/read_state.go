@@ -15,6 +15,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // State is this node's copy of the cluster's state. Its methods read the entries that this node has applied, and do not ask
@@ -52,6 +53,8 @@ type State struct {
 	staleness staleness
 	// listing is the prefix of the cursors that ListLocks returns. It changes when the machine is replaced.
 	listing atomic.Pointer[listing]
+	// generation is replaced together with the machine if that comes from a restore.
+	generation atomic.Pointer[generation.Generation]
 	// eventsChanged holds a value when events or sources have changed.
 	eventsChanged chan struct{}
 

@@ -176,7 +176,7 @@ func (q *requests) Read(ctx context.Context, id fsm.RecordID) (fsm.View, Receipt
 		q.state.waitOut(func(m *fsm.Machine, nowMs int64) bool { return m.EndsAt(id, nowMs) })
 	}
 
-	if !q.leadership.servedBy(term) {
+	if !q.leadership.servedBy(ctx, term) {
 		return fsm.View{}, Receipt{}, ErrUnavailable
 	}
 	if v.State == fsm.StateLocked && v.LeaseEndMs != fsm.NeverMs {

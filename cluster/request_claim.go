@@ -45,7 +45,7 @@ func (q *requests) Claim(ctx context.Context, calls ...Call) ([]fsm.Result, Rece
 	}
 
 	results, at, ok := q.state.replay(calls)
-	if !q.leadership.servedBy(term) {
+	if !q.leadership.servedBy(ctx, term) {
 		return nil, Receipt{}, ErrUnavailable
 	}
 	if !ok {
@@ -112,7 +112,7 @@ func (q *requests) proposeWithoutIdle(ctx context.Context, term uint64, calls []
 		rest = append(rest, c)
 		restIndexes = append(restIndexes, i)
 	}
-	if !q.leadership.servedBy(term) {
+	if !q.leadership.servedBy(ctx, term) {
 		return nil, Receipt{}, ErrUnavailable
 	}
 

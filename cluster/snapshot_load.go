@@ -164,8 +164,8 @@ func (a *applier) load(r io.Reader) (*fsm.Machine, int64, error) {
 	}
 	switch {
 	case err == nil:
-		a.replace(m, epoch)
-		defer a.rows.Swap(rows).Close()
+		old := a.replace(m, rows, epoch)
+		defer old.Close()
 	case guard.dropped:
 		a.failed.Store(true) // no read may mistake the empty state for the cluster's
 		a.staleness.replaced(math.MaxUint64)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // Call is one command to propose.
@@ -28,6 +29,8 @@ type Receipt struct{ Index, Term uint64 }
 // Proposer.mu guards the fields until the channel `done` is closed. That channel is closed exactly once: when the last call has
 // its result, or when err is set. If a proposal has no calls, the channel is closed when its entry is applied.
 type proposal struct {
+	generation *generation.Generation // of the state for which the calls were made; may be nil
+
 	calls     []*pendingCall
 	lane      lane
 	arrived   time.Time

@@ -26,6 +26,7 @@ import (
 
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/ctxtime"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // Limits of the proposer.
@@ -133,6 +134,7 @@ func (p *Proposer) Propose(ctx context.Context, calls []Call) ([]fsm.Result, Rec
 	if err != nil {
 		return nil, Receipt{}, err
 	}
+	pr.generation = generation.Of(ctx)
 	if err := p.enqueue(pr); err != nil {
 		return nil, Receipt{}, err
 	}
@@ -153,7 +155,8 @@ func (p *Proposer) enqueue(pr *proposal) error {
 	if !p.leading {
 		return ErrNotLeader
 	}
-	if p.paused {
+	// A restore empties the queue and keeps it paused while it ends the generation, so no proposal can slip between the two.
+	if p.paused || pr.generation.Ended() {
 		return ErrUnavailable
 	}
 	if err := p.cfg.CheckLevel(pr.level); err != nil {
