@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -19,6 +20,7 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/ctxtime"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 const (
@@ -63,6 +65,8 @@ type Node struct {
 	// Rivals are commands that simulate competing requests. Each call of Propose that does not fail takes the next of these
 	// commands, and applies it before its own.
 	Rivals []fsm.Command
+
+	generation atomic.Pointer[generation.Generation]
 }
 
 // NewMachine returns an empty state machine.
@@ -79,6 +83,7 @@ func New(t testing.TB, id string) (n *Node, apiKey string) {
 		Stale:   cluster.Staleness{Known: true},
 		NowMs:   time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC).UnixMilli(),
 	}
+	n.generation.Store(generation.New())
 	n.Minutes = []cluster.Minute{{
 		AtMs: n.NowMs, Leader: id, Members: []string{id},
 		Claims: 70_214, Replays: 3_104, Refused: 2,
@@ -121,6 +126,18 @@ func (n *Node) Lead() {
 	defer n.Mu.Unlock()
 	n.leads = true
 }
+
+// ReplaceState replaces the node's state with that of backup, as a restore does.
+func (n *Node) ReplaceState(backup *Node) {
+	n.Mu.Lock()
+	defer n.Mu.Unlock()
+	n.Generation().End()
+	n.Machine = backup.Machine
+	n.Index = backup.Index
+	n.generation.Store(generation.New())
+}
+
+func (n *Node) Generation() *generation.Generation { return n.generation.Load() }
 
 // Advance moves the cluster clock forward.
 func (n *Node) Advance(d time.Duration) {
@@ -206,6 +223,9 @@ func (n *Node) Propose(ctx context.Context, calls ...cluster.Call) ([]fsm.Result
 	}
 	n.Mu.Lock()
 	defer n.Mu.Unlock()
+	if generation.Of(ctx).Ended() {
+		return nil, cluster.Receipt{}, cluster.ErrUnavailable
+	}
 	n.Calls = append(n.Calls, calls...)
 	if err := n.nextFailure(); err != nil {
 		return nil, cluster.Receipt{}, err

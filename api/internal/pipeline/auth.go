@@ -225,6 +225,7 @@ func (c *Caller) identifyTenant(ctx context.Context, secret string, throttled bo
 		if p := c.AskLeader(ctx); p != nil {
 			return p
 		}
+		c.useNode(c.node) // the key may come from a restored backup that this node has only just loaded
 		dir = c.node.Directory()
 		key = dir.KeyByHash(c.s.hashKey(dir, secret))
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // Caller is the part of a request that is independent of the protocol: who the client is, how to reach the leader, and what
@@ -20,6 +21,8 @@ type Caller struct {
 	id        string
 	principal principal
 	remote    string // the address of the connection
+	// generation is that of the state with which the request began; see restore.go.
+	generation *generation.Generation
 	// proxiedFor is the client's address according to a trusted proxy. It is zero unless the connection comes from such a
 	// proxy.
 	proxiedFor netip.Addr
@@ -52,6 +55,8 @@ type Caller struct {
 	forwardErr error
 	// ambiguous says that an earlier attempt has failed ambiguously: its response was lost, and it may have changed something.
 	ambiguous bool
+	// hasRun says that this node has run an operation of the request as the leader, which may have changed something.
+	hasRun bool
 	// current says that CatchUp has succeeded for this request.
 	current bool
 	// lastResort may be set by a failed attempt to reach the leader, and is nil otherwise. If no further attempt follows,

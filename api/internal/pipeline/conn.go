@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // Conn serves one connection of a protocol other than HTTP, on one goroutine. Its requests are treated like requests to the
@@ -51,7 +52,8 @@ func (c *Conn) Close() { c.cancel() }
 
 // begin starts the next request.
 func (c *Conn) begin() {
-	c.Caller = Caller{s: c.s, node: c.s.Node(), start: time.Now(), id: newRequestID(), remote: c.remote, via: c}
+	c.Caller = Caller{s: c.s, start: time.Now(), id: newRequestID(), remote: c.remote, via: c}
+	c.useNode(c.s.Node())
 }
 
 // Authenticate sets the connection's API key. If the key is refused, the connection keeps its previous one.
@@ -110,7 +112,11 @@ func (c *Conn) Do(resend Resend, apply func(context.Context) error, read func(st
 		c.work, c.cancel = context.WithDeadline(c.ctx, c.renewAt.Add(c.s.cfg.RequestTimeout))
 	}
 	c.resend = resend
-	err := c.OnLeader(c.work, func() error { return apply(c.work) })
+	ctx := generation.With(c.work, c.generation)
+	err := c.OnLeader(ctx, func() error { return apply(ctx) })
+	if p := c.checkResult(err); p != nil {
+		return p
+	}
 	if err == nil {
 		return nil
 	}

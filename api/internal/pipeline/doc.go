@@ -52,6 +52,7 @@
 //	authorize              the API key lacks the scope that the route needs
 //	checkQuery             the query has a parameter that the route does not know
 //	readBody               the body exceeds the route's limit
+//	checkGeneration        a backup was restored since the request began (503); see restore.go
 //
 // # Callers
 //

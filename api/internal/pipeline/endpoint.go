@@ -9,6 +9,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/internal/codec"
 	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // handlerOf does the work of a route. It gets a request that has passed the checks, and returns a response or an error for
@@ -144,6 +145,7 @@ func (x *exchange) beginWork(in any, decode func() *problem.Problem) (ctx contex
 	}
 	x.nameIgnored()
 	ctx, x.cancel = x.deadline(x.wait)
+	ctx = generation.With(ctx, x.generation)
 	// Only the leader builds the response in memory. A follower that forwards the request streams the leader's response in
 	// pieces, so it reserves nothing.
 	if x.route.Reserves > 0 && x.node.IsLeader() {
@@ -186,6 +188,7 @@ var checks = [...]func(*exchange) *problem.Problem{
 	authorize,
 	checkQuery,
 	(*exchange).readBody,
+	(*exchange).checkGeneration,
 }
 
 // check runs the checks, and returns the problem of the first that fails.
@@ -203,6 +206,10 @@ func (x *exchange) check() *problem.Problem {
 
 // respond sends the response or the error that the route's endpoint has returned.
 func (x *exchange) respond(how Success, err error) {
+	if p := x.discardIfRestored(err); p != nil {
+		x.refuse(p)
+		return
+	}
 	x.writeNotes()
 	switch {
 	case err != nil:

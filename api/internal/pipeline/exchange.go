@@ -214,6 +214,8 @@ const (
 	// have applied it. For the individual operations of a batch, the leader writes those errors, so the leader has to be
 	// told.
 	ambiguousHeader = "Syllecta-Doubt"
+	// linkTenantHeader has the public id of a sign-in link's tenant, when a node forwards a request of that link's session.
+	linkTenantHeader = "Syllecta-Link-Tenant"
 	// calledURLHeader has the URL that a provider has called, when a node forwards the request.
 	calledURLHeader = "Syllecta-Called-Url"
 	// providerAuthHeader has the Authorization header of a provider's request, when a node forwards it.

@@ -33,10 +33,15 @@ func (c *Caller) OnLeader(ctx context.Context, op func() error) error {
 	wait := leaderWait{c: c}
 	began := time.Now()
 	for {
+		if p := c.checkGeneration(); p != nil {
+			return p
+		}
 		c.lastResort = nil
 		err := error(cluster.ErrNotLeader)
 		if c.node.IsLeader() {
 			err = op()
+			wasRejected := errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrNotLeader)
+			c.hasRun = c.hasRun || !wasRejected
 		}
 		if err == nil {
 			return nil
@@ -209,7 +214,7 @@ func (c *Caller) awaitNode(ctx context.Context) *problem.Problem {
 		defer cancel()
 		select {
 		case <-c.s.opened:
-			c.node = c.s.Node()
+			c.useNode(c.s.Node())
 			return nil
 		case <-ctx.Done():
 		}

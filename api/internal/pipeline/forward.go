@@ -221,6 +221,9 @@ func (c *Caller) forwardedRequest(ctx context.Context, leader cluster.Peer, f *f
 	if c.distrustsRefusal() {
 		req.Header[ambiguousHeader] = []string{"1"}
 	}
+	if c.principal.role == RoleTenant && c.principal.link != "" {
+		req.Header[linkTenantHeader] = []string{c.principal.tenant.PublicID}
+	}
 	if address := c.clientAddress(); address != "" {
 		req.Header[clientAddressHeader] = []string{address}
 	}

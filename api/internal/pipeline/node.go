@@ -7,6 +7,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // Node has the methods of cluster.Node that the pipeline uses. Each package of handlers, such as recordapi, declares an
@@ -23,6 +24,7 @@ type Node interface {
 	Claim(ctx context.Context, calls ...cluster.Call) ([]fsm.Result, cluster.Receipt, error)
 	CatchUp(ctx context.Context) error
 	Directory() *fsm.Directory
+	Generation() *generation.Generation
 	NoteKeyUse(k *fsm.APIKey)
 	Readiness() []cluster.Check
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/internal/signin"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // BackofficeKey derives a key that the Backoffice (the web interface) uses for the given purpose. The key depends on both
@@ -44,7 +45,8 @@ func (x *exchange) showPage(pages http.Handler) (Success, error) {
 			return Success{}, p
 		}
 	}
-	pages.ServeHTTP(x, x.r)
+	ctx := generation.With(x.r.Context(), x.generation)
+	pages.ServeHTTP(x, x.r.WithContext(ctx))
 	if x.status >= http.StatusBadRequest {
 		return Success{Outcome: "page_refused"}, nil
 	}

@@ -1,6 +1,7 @@
 package pipeline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/limiter"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/generation"
 	"github.com/syllecta/syllecta/internal/headerlimit"
 	"github.com/syllecta/syllecta/internal/httpport"
 )
@@ -211,7 +213,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	h := w.Header()
 	x := &exchange{ResponseWriter: w, redirects: s.cfg.Redirects}
 	x.Request = Request{r: r, route: s.unmatched, conn: *http.NewResponseController(w), header: h, out: getBuffer()}
-	x.Caller = Caller{s: s, node: s.Node(), start: time.Now(), remote: r.RemoteAddr, via: x}
+	x.Caller = Caller{s: s, start: time.Now(), remote: r.RemoteAddr, via: x}
+	x.useNode(s.Node())
 	x.proxiedFor = proxies(s.cfg.TrustedProxies).clientOf(r)
 	h["Cache-Control"] = noStore
 	h["X-Content-Type-Options"] = noSniff
@@ -229,6 +232,8 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.signedIn = s.cfg.SignedIn(r.Context())
 		// The pages of the Backoffice call the API within this process, so they cannot follow a redirect to another node.
 		x.redirects = x.redirects && x.signedIn == nil
+		// The calls of a page began with the page, which has checked the session against the state of that time.
+		x.generation = cmp.Or(generation.Of(r.Context()), x.generation)
 	}
 	s.metrics.inFlight.Inc()
 	defer x.finish()

@@ -238,6 +238,9 @@ func (x *exchange) admitHolder(t *ticket) *problem.Problem {
 				return p
 			}
 		}
+		if p := x.checkTenantOfLink(t); p != nil {
+			return p
+		}
 		return x.admitLink(linkKey(t.tenant, &signin.Caller{Link: t.keyID, Scopes: t.scopes.Names()}, nil))
 	case t.role != RoleTenant:
 		x.principal = principal{role: t.role, link: t.keyID}

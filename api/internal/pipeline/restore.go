@@ -1,0 +1,88 @@
+package pipeline
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/cluster"
+)
+
+// This file ends the requests that began before a restore; package generation says why. Handlers need no checks of their own:
+//
+//   - A handler's context carries the request's generation, so the node rejects the request's later proposals.
+//   - Every result passes checkResult, so nothing that a handler has read from the restored state reaches the client.
+//   - The request makes no further attempt to reach the leader.
+
+var errRestored = errors.New("a backup was restored during this request")
+
+// useNode gives the request its node, which may be nil. The request must not use anything that it has read from the state before.
+func (c *Caller) useNode(n Node) {
+	c.node = n
+	if n != nil {
+		c.generation = n.Generation()
+	}
+}
+
+// checkGeneration rejects a request if a restore has replaced the state since the request began.
+func (c *Caller) checkGeneration() *problem.Problem {
+	if !c.generation.Ended() {
+		return nil
+	}
+	c.err = errRestored
+	isWrite := c.resend != resendRead
+	if isWrite && (c.ambiguous || c.hasRun) {
+		return problem.OutcomeUnknown.New("%v, which may have been applied before the restore; %s", errRestored, problem.CheckFirst)
+	}
+	return problem.NoLeader.New("%v; nothing was changed", errRestored)
+}
+
+// checkResult returns the problem that replaces the request's result if a restore has replaced the state meanwhile. The
+// parameter err is the error with which the request has finished, or nil.
+func (c *Caller) checkResult(err error) *problem.Problem {
+	if !c.generation.Ended() {
+		return nil
+	}
+	// The leader has checked a forwarded request against its own state.
+	_, isFromLeader := errors.AsType[*leaderResponse](err)
+	if isFromLeader || errors.Is(err, cluster.ErrOutcomeUnknown) {
+		return nil
+	}
+	return c.checkGeneration()
+}
+
+// commonFields are the header fields of a response that do not depend on the request's result.
+var commonFields = []string{"Cache-Control", "Connection", "X-Content-Type-Options", requestIDHeader}
+
+// discardIfRestored is checkResult for an HTTP request. With a problem, it removes the header fields that describe the result.
+func (x *exchange) discardIfRestored(err error) *problem.Problem {
+	// The streams are a backup, which captures one state as a whole, and the restore itself, which must report its result.
+	outlastsRestore := x.route.Stream || x.route.Role == RolePublic
+	hasResponded := x.status != 0
+	if outlastsRestore || hasResponded {
+		return nil
+	}
+	p := x.checkResult(err)
+	if p != nil {
+		maps.DeleteFunc(x.header, func(name string, _ []string) bool { return !slices.Contains(commonFields, name) })
+	}
+	return p
+}
+
+// checkTenantOfLink rejects a forwarded request from a sign-in link if the ticket's tenant number means another tenant at the
+// follower. That happens while only one of the two nodes has loaded a restored backup. A ticket for an API key needs no such
+// check, because it also has the key's public id.
+//
+// The ticket's MAC does not cover the header, which can only cause a rejection. Nodes before 0.14.0 do not send it.
+func (x *exchange) checkTenantOfLink(t *ticket) *problem.Problem {
+	publicID := x.r.Header.Get(linkTenantHeader)
+	if publicID == "" {
+		return nil
+	}
+	tenant := x.node.Directory().Tenant(t.tenant)
+	if tenant == nil || tenant.PublicID != publicID {
+		return refusedKey()
+	}
+	return nil
+}
