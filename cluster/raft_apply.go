@@ -217,9 +217,9 @@ func (a *applier) installSnapshot(rc io.ReadCloser) error {
 // at the time of m. Otherwise the clock only moves forward. The caller holds State.mu.
 func (a *applier) replace(m *fsm.Machine, rows *snapstore.Rows, epoch uint64) (old *snapstore.Rows) {
 	// The directory and the rows are read without the lock. So the generation ends first, and the next one begins last.
-	if !a.continuesState(m, epoch) {
+	if !continuesState(m, a.Directory(), epoch) {
 		a.Generation().End()
-		defer a.generation.Store(generation.New())
+		defer a.generation.Store(generation.Restored())
 	}
 	if m.Epoch() == epoch {
 		a.clock.raise(m.ClockMs())

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/generation"
@@ -11,17 +12,19 @@ import (
 // began before the restore. An election does not end it, and neither does a snapshot with which this node only catches up.
 func (s *State) Generation() *generation.Generation { return s.generation.Load() }
 
-// continuesState reports whether the loaded snapshot m is known to be a later version of the state that it replaces. The
-// parameter epoch is the epoch of that state.
-func (a *applier) continuesState(m *fsm.Machine, epoch uint64) bool {
-	switch {
-	case a.Directory().ClusterID == "": // a new node has no tenants to confuse
+// continuesState reports whether the loaded snapshot m is a later version of the state that it replaces. The parameters
+// `old` and `epoch` describe that state.
+func continuesState(m *fsm.Machine, old *fsm.Directory, epoch uint64) bool {
+	if old.ClusterID == "" { // a new node has no tenants to confuse
 		return true
-	case a.uncommitted != nil: // the cluster may have dropped that restore, and reached the same epoch with another backup
-		return false
-	default:
-		return m.Epoch() == epoch
 	}
+	// An equal epoch is not enough. The cluster may have dropped a restore that this node has loaded, and then reached the same
+	// epoch with another backup.
+	hasLostItsNumber := func(t *fsm.Tenant) bool {
+		now := m.Directory().Tenant(t.ID)
+		return now == nil || now.PublicID != t.PublicID
+	}
+	return m.Epoch() == epoch && !slices.ContainsFunc(old.Tenants(), hasLostItsNumber)
 }
 
 // restartedByRestore wraps a duty of the leader that remembers parts of the state, such as its position in a queue. A restore

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/generation"
 )
@@ -103,4 +104,34 @@ func TestSimRestoreRestartsADuty(t *testing.T) {
 		assert.Equal(t, "starts after a failed restore", starts.Load(), 2)
 		assert.Equal(t, "the generation has ended", n.Generation().Ended(), false)
 	})
+}
+
+func TestContinuesState(t *testing.T) {
+	t.Parallel()
+	stateAfter := func(commands ...fsm.Command) *fsm.Machine {
+		m := fsm.New(fsmConfig())
+		for i, cmd := range commands {
+			_, _, err := m.Apply(uint64(i+1), 1, fsm.EncodeEntry(1, fsm.BatchID{}, fsm.Encode(cmd)))
+			assert.Must(t, err)
+		}
+		return m
+	}
+	bootstrap := newClusterIdentity("")
+	shop := fsm.CreateTenant{PublicID: "ten_shop", Slug: "shop"}
+	cafe := fsm.CreateTenant{PublicID: "ten_cafe", Slug: "cafe"}
+	withShop := stateAfter(bootstrap, shop)
+	for _, c := range []struct {
+		name      string
+		old, next *fsm.Machine
+		epochGap  uint64
+		want      bool
+	}{
+		{"a further tenant", withShop, stateAfter(bootstrap, shop, cafe), 0, true},
+		{"a new node", stateAfter(), withShop, 1, true},
+		{"another epoch", withShop, withShop, 1, false},
+		{"another tenant in the same epoch", withShop, stateAfter(bootstrap, cafe), 0, false},
+		{"fewer tenants in the same epoch", withShop, stateAfter(bootstrap), 0, false},
+	} {
+		assert.Equal(t, c.name, continuesState(c.next, c.old.Directory(), c.next.Epoch()-c.epochGap), c.want)
+	}
 }

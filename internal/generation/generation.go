@@ -5,21 +5,43 @@
 // the node's Generation before it first reads the state, and carries it in its context.
 package generation
 
-import "context"
+import (
+	"context"
+	"time"
+)
 
 // Generation is the life of one node's state between two restores. It is safe for concurrent use.
 //
 // A node ends a Generation before any part of the restored state is visible, and hands out the next one when all of it is. So
 // if a Generation has not ended after a read, that read has seen nothing of a later one.
 type Generation struct {
-	ctx context.Context
-	end context.CancelFunc
+	ctx        context.Context
+	end        context.CancelFunc
+	restoredAt time.Time // zero for the state with which the node has started
 }
 
-// New returns a Generation that lasts until End.
+// New returns a node's first Generation.
 func New() *Generation {
 	ctx, end := context.WithCancel(context.Background())
 	return &Generation{ctx: ctx, end: end}
+}
+
+// Restored returns the Generation that a restore begins now.
+func Restored() *Generation {
+	g := New()
+	g.restoredAt = time.Now()
+	return g
+}
+
+// ForWorkSince returns the Generation of work that began at the given time on another node. That is g, or a Generation that
+// has ended if the work is older than the restore that began g.
+func (g *Generation) ForWorkSince(began time.Time) *Generation {
+	if !began.Before(g.restoredAt) {
+		return g
+	}
+	earlier := New()
+	earlier.End()
+	return earlier
 }
 
 // End ends g. It does not wait for the work of g.

@@ -134,7 +134,7 @@ func (n *Node) ReplaceState(backup *Node) {
 	n.Generation().End()
 	n.Machine = backup.Machine
 	n.Index = backup.Index
-	n.generation.Store(generation.New())
+	n.generation.Store(generation.Restored())
 }
 
 func (n *Node) Generation() *generation.Generation { return n.generation.Load() }

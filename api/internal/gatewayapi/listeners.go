@@ -168,8 +168,15 @@ func (req *request) checkListenerDestination(s *fsm.Source) *problem.Problem {
 }
 
 func (req *request) removeTemporary(ctx context.Context, destinations ...*fsm.Source) error {
-	for _, s := range destinations {
-		if err := req.OnLeader(ctx, func() error { return listeners.Remove(ctx, req.Node(), s) }); err != nil {
+	for i, s := range destinations {
+		err := req.OnLeader(ctx, func() error {
+			hasBegun, err := listeners.Remove(ctx, req.Node(), s)
+			if err != nil {
+				return req.AfterPart(err, hasBegun || i > 0)
+			}
+			return nil
+		})
+		if err != nil {
 			return err
 		}
 	}

@@ -35,7 +35,7 @@ func (h *Hub) Run(ctx context.Context, node Node) {
 		for _, s := range node.Directory().TemporaryDestinations(nil) {
 			if h.isAbandoned(s) {
 				removing, cancel := context.WithTimeout(ctx, checkEvery)
-				_ = Remove(removing, node, s) // after an error, the next check begins again
+				_, _ = Remove(removing, node, s) // after an error, the next check begins again
 				cancel()
 			}
 		}
@@ -62,12 +62,14 @@ func (h *Hub) isAbandoned(s *fsm.Source) (isAbandoned bool) {
 	return isAbandoned
 }
 
-// Remove removes a temporary destination, in as many steps as its events need.
-func Remove(ctx context.Context, node Node, s *fsm.Source) error {
+// Remove removes a temporary destination, in as many steps as its events need. After an error, hasBegun says that
+// earlier steps were applied.
+func Remove(ctx context.Context, node Node, s *fsm.Source) (hasBegun bool, err error) {
 	for {
 		results, _, err := node.Propose(ctx, cluster.Call{Command: fsm.RemoveTemporary{Tenant: s.Tenant, PublicID: s.PublicID}})
 		if err != nil || results[0].Outcome != fsm.EventsChanged {
-			return err
+			return hasBegun, err
 		}
+		hasBegun = true
 	}
 }

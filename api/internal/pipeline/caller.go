@@ -23,6 +23,8 @@ type Caller struct {
 	remote    string // the address of the connection
 	// generation is that of the state with which the request began; see restore.go.
 	generation *generation.Generation
+	// pageAge is how long before this request its page of the Backoffice began, or 0.
+	pageAge time.Duration
 	// proxiedFor is the client's address according to a trusted proxy. It is zero unless the connection comes from such a
 	// proxy.
 	proxiedFor netip.Addr

@@ -95,7 +95,9 @@ func (c *Caller) CatchUp(ctx context.Context) error {
 	if c.current {
 		return nil
 	}
+	hadRun := c.hasRun
 	err := c.OnLeader(ctx, func() error { return c.node.CatchUp(ctx) })
+	c.hasRun = hadRun // catching up changes nothing
 	c.current = err == nil
 	return err
 }

@@ -216,7 +216,7 @@ func (c *Caller) forwardedRequest(ctx context.Context, leader cluster.Peer, f *f
 		f.fields(req.Header)
 	}
 	hideIdempotencyKeys(req.Header)
-	req.Header[hopsHeader] = []string{"1"}
+	req.Header[hopsHeader] = []string{"1", c.ageField()}
 	req.Header[requestIDHeader] = []string{c.id}
 	if c.distrustsRefusal() {
 		req.Header[ambiguousHeader] = []string{"1"}

@@ -106,5 +106,11 @@ func respondPanic(w http.ResponseWriter, _ *http.Request, v any) {
 	if x.status != 0 {
 		panic(http.ErrAbortHandler)
 	}
+	// A restore can remove a tenant that the handler has already found. It is unknown how far the handler got.
+	x.hasRun = true
+	if p := x.discardIfRestored(nil); p != nil {
+		x.refuse(p)
+		return
+	}
 	x.refuse(problem.Internal.New("the request failed unexpectedly; see the node's log for details"))
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/internal/signin"
 	"github.com/syllecta/syllecta/fsm"
-	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // BackofficeKey derives a key that the Backoffice (the web interface) uses for the given purpose. The key depends on both
@@ -45,7 +44,7 @@ func (x *exchange) showPage(pages http.Handler) (Success, error) {
 			return Success{}, p
 		}
 	}
-	ctx := generation.With(x.r.Context(), x.generation)
+	ctx := x.withPageStart(x.r.Context())
 	pages.ServeHTTP(x, x.r.WithContext(ctx))
 	if x.status >= http.StatusBadRequest {
 		return Success{Outcome: "page_refused"}, nil
@@ -78,7 +77,8 @@ func (x *exchange) admitSignedIn(by *signin.Caller) *problem.Problem {
 	// A sign-in link names its tenant by the slug. After a tenant is deleted, a new tenant may reuse the slug, and the old
 	// links must not work for it. MadeAt is in whole seconds.
 	linkOfDeletedTenant := by.Link != "" && dir.FollowsDeleted(t) && by.MadeAt < t.CreatedAtMs/1_000
-	if linkOfDeletedTenant {
+	linkOfOtherTenant := by.TenantID != "" && by.TenantID != t.PublicID
+	if linkOfDeletedTenant || linkOfOtherTenant {
 		return refusedKey()
 	}
 	if by.Key != "" {

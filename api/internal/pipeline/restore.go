@@ -1,12 +1,17 @@
 package pipeline
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
+	"time"
 
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/generation"
 )
 
 // This file ends the requests that began before a restore; package generation says why. Handlers need no checks of their own:
@@ -14,14 +19,54 @@ import (
 //   - A handler's context carries the request's generation, so the node rejects the request's later proposals.
 //   - Every result passes checkResult, so nothing that a handler has read from the restored state reaches the client.
 //   - The request makes no further attempt to reach the leader.
+//   - A follower may load the restored state much later than the leader. So it tells the leader how old the request is.
 
 var errRestored = errors.New("a backup was restored during this request")
 
-// useNode gives the request its node, which may be nil. The request must not use anything that it has read from the state before.
+// useNode gives the request its node, which may be nil. The request must forget what it has read before this call.
 func (c *Caller) useNode(n Node) {
 	c.node = n
 	if n != nil {
 		c.generation = n.Generation()
+	}
+}
+
+// pageStart is when a page of the Backoffice began. Its calls of the API count as having begun then, because the page has
+// checked its session against the state of that time.
+type pageStart struct {
+	generation *generation.Generation
+	at         time.Time
+}
+
+type pageStartKey struct{}
+
+func (c *Caller) withPageStart(ctx context.Context) context.Context {
+	return context.WithValue(ctx, pageStartKey{}, pageStart{c.generation, c.start})
+}
+
+func (c *Caller) inheritPageStart(ctx context.Context) {
+	if page, ok := ctx.Value(pageStartKey{}).(pageStart); ok && page.generation != nil {
+		c.generation = page.generation
+		c.pageAge = c.start.Sub(page.at)
+	}
+}
+
+// agePrefix begins the second value of hopsHeader, which is the age of a forwarded request. A header of its own would not do,
+// because a leader before 0.14.0 would store that with a webhook's events. Such a leader ignores this value.
+const agePrefix = "ageMs="
+
+func (c *Caller) ageField() string {
+	age := c.pageAge + time.Since(c.start)
+	return agePrefix + strconv.FormatInt(age.Milliseconds(), 10)
+}
+
+// inheritAge gives a forwarded request the generation in which it reached the follower.
+func (x *exchange) inheritAge() {
+	values := x.r.Header[hopsHeader]
+	_, text, _ := strings.Cut(values[len(values)-1], agePrefix)
+	if ageMs, err := strconv.ParseUint(text, 10, 32); err == nil {
+		began := x.start.Add(-time.Duration(ageMs) * time.Millisecond)
+		x.generation = x.generation.ForWorkSince(began)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apitest"
@@ -68,20 +69,19 @@ func newRestoringServer(t *testing.T) (s *apitest.Server, n *fakenode.Node, apiK
 func TestRestoreEndsARunningHandler(t *testing.T) {
 	for _, c := range []struct {
 		name, method, target, body string
-		want                       *problem.Kind
 	}{
-		{"read", "GET", "/v1/record?scope=s&key=k", "", problem.NoLeader},
-		{"stale read", "GET", "/v1/record?scope=s&key=k&consistency=stale", "", problem.NoLeader},
-		{"claim", "POST", "/v1/record", `{"scope":"s","key":"k"}`, problem.NoLeader},
-		{"save", "PUT", "/v1/record", `{"scope":"s","key":"new","body":1}`, problem.NoLeader},
-		{"delete", "DELETE", "/v1/record?scope=s&key=k", "", problem.NoLeader},
-		{"batch", "POST", "/v1/batch", apitest.Operations(apitest.NewClaim(1)), problem.NoLeader},
-		{"later step", "POST", "/v1/keys", `{}`, problem.OutcomeUnknown},
+		{"read", "GET", "/v1/record?scope=s&key=k", ""},
+		{"stale read", "GET", "/v1/record?scope=s&key=k&consistency=stale", ""},
+		{"claim", "POST", "/v1/record", `{"scope":"s","key":"k"}`},
+		{"save", "PUT", "/v1/record", `{"scope":"s","key":"new","body":1}`},
+		{"delete", "DELETE", "/v1/record?scope=s&key=k", ""},
+		{"batch", "POST", "/v1/batch", apitest.Operations(apitest.NewClaim(1))},
+		{"new API key", "POST", "/v1/keys", `{}`},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s, n, key := newRestoringServer(t)
 			w := apitest.Call(t, s, c.method, c.target, c.body, apitest.AsTenant(key))
-			assert.Contains(t, "the problem", apitest.WantProblem(t, w, c.want), "a backup was restored")
+			assert.Contains(t, "the problem", apitest.WantProblem(t, w, problem.NoLeader), "a backup was restored")
 			assert.Equal(t, "proposed calls", len(n.Proposed()), 0)
 		})
 	}
@@ -133,23 +133,83 @@ func (b lateBody) Read(p []byte) (int, error) {
 	return b.Reader.Read(p)
 }
 
-// A session names its tenant by the slug, which another tenant may have in the backup.
+// The admin's form names its tenant by the slug, which another tenant may have in the backup.
 func TestRestoreEndsAFormOfTheBackoffice(t *testing.T) {
+	t.Parallel()
+	for _, at := range []string{"leader", "late follower"} {
+		t.Run(at, func(t *testing.T) {
+			p := apitest.NewPair(t, api.FollowersForward)
+			s := p.LeaderAPI
+			if at == "late follower" {
+				s = p.FollowerAPI
+			}
+			b := apitest.SignedIn(t, s, fakenode.AdminToken)
+			form := strings.NewReader("do=forget&scope=s&key=k&state=completed")
+			r := httptest.NewRequest("POST", apitest.DemoPage+"/records", lateBody{form, restoreAtLeader(t, p)})
+			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+			r.Header.Set("Cookie", b.Cookie)
+			w := httptest.NewRecorder()
+			s.ServeHTTP(w, r)
+
+			assert.Equal(t, "status", w.Code, http.StatusServiceUnavailable)
+			assert.Equal(t, "restored records", p.Leader.Machine.Records(), 1)
+		})
+	}
+}
+
+// restoreAtLeader returns a function that restores another tenant with the same slug, once, and only at the leader.
+func restoreAtLeader(t *testing.T, p *apitest.Pair) func() {
+	backup := otherTenantsBackup(t, fakenode.Tenant)
+	return sync.OnceFunc(func() {
+		time.Sleep(2 * time.Second) // a request's age lacks its time on the way to the leader, which a busy machine prolongs
+		p.Leader.ReplaceState(backup)
+	})
+}
+
+func TestLateFollowerForwardsOnlyNewRequests(t *testing.T) {
+	t.Parallel()
+	const path = "/v1/admin/tenants/demo/record"
+	const body = `{"scope":"s","key":"new","body":1}`
+	p := apitest.NewPair(t, api.FollowersForward)
+	r := httptest.NewRequest("PUT", path, lateBody{strings.NewReader(body), restoreAtLeader(t, p)})
+	r.Header.Set("Authorization", "Bearer "+fakenode.AdminToken)
+	w := httptest.NewRecorder()
+	p.FollowerAPI.ServeHTTP(w, r)
+	assert.Equal(t, "status", w.Code, http.StatusServiceUnavailable)
+	assert.Equal(t, "proposed calls", len(p.Leader.Proposed()), 0)
+
+	w = apitest.Call(t, p.FollowerAPI, "PUT", path, body, apitest.AsAdmin)
+	apitest.CheckStatus(t, "a request after the restore", w, http.StatusOK)
+}
+
+func TestLinkDoesNotOpenARestoredTenantWithItsSlug(t *testing.T) {
 	n, _ := fakenode.New(t, "n1")
 	s := apitest.NewServer(t, n, nil)
 	b := tenantsLinkSession(t, s, s)
-	backup := otherTenantsBackup(t, fakenode.Tenant)
+	n.ReplaceState(otherTenantsBackup(t, fakenode.Tenant))
+	w := b.Send("GET", apitest.DemoPage+"/record?scope=s&key=k", nil)
+	assert.Equal(t, "status", w.Code, http.StatusForbidden)
+}
 
-	form := strings.NewReader("do=forget&scope=s&key=k&state=completed")
-	body := lateBody{form, sync.OnceFunc(func() { n.ReplaceState(backup) })}
-	r := httptest.NewRequest("POST", apitest.DemoPage+"/records", body)
-	r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	r.Header.Set("Cookie", b.Cookie)
-	w := httptest.NewRecorder()
-	s.ServeHTTP(w, r)
+// The event is lost with the old state, so the provider must send it again.
+func TestRestoreBeforeTheResponseToAWebhook(t *testing.T) {
+	g := apitest.NewGateway(t, nil)
+	backup := otherTenantsBackup(t, "shop")
+	g.Server.Attach(restoringAfterProposal{g.Node, func() { g.Node.ReplaceState(backup) }})
+	w := g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "invoice.paid"))
+	assert.Contains(t, "the problem", w.Body.String(), `"outcome_unknown"`, "a backup was restored")
+}
 
-	assert.Equal(t, "status", w.Code, http.StatusServiceUnavailable)
-	assert.Equal(t, "restored records", n.Machine.Records(), 1)
+// A handler may rely on a tenant that it has already found, because only a restore takes a tenant's number away.
+func TestHandlerThatPanicsAfterARestore(t *testing.T) {
+	n, key := fakenode.New(t, "n1")
+	backup := otherTenantsBackup(t, "shop")
+	s := apitest.NewServer(t, restoringNode{n, func() {
+		n.ReplaceState(backup)
+		panic("the tenant is nil")
+	}}, nil)
+	w := apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(key))
+	apitest.WantProblem(t, w, problem.OutcomeUnknown)
 }
 
 // tenantsLinkSession signs in to the server `at` with a link that the admin has made for the tenant.
@@ -175,6 +235,7 @@ func TestLinkAtAFollowerOfAnOlderRelease(t *testing.T) {
 	p := apitest.PairAtLevel5(t)
 	p.BeforeAnswer = func(_ http.ResponseWriter, r *http.Request) bool {
 		r.Header.Del("Syllecta-Link-Tenant")
+		r.Header.Set(apitest.HopsHeader, "1")
 		return true
 	}
 	b := tenantsLinkSession(t, p.LeaderAPI, p.FollowerAPI)

@@ -1,7 +1,6 @@
 package pipeline
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +25,6 @@ import (
 	"github.com/syllecta/syllecta/api/internal/limiter"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
-	"github.com/syllecta/syllecta/internal/generation"
 	"github.com/syllecta/syllecta/internal/headerlimit"
 	"github.com/syllecta/syllecta/internal/httpport"
 )
@@ -232,8 +230,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		x.signedIn = s.cfg.SignedIn(r.Context())
 		// The pages of the Backoffice call the API within this process, so they cannot follow a redirect to another node.
 		x.redirects = x.redirects && x.signedIn == nil
-		// The calls of a page began with the page, which has checked the session against the state of that time.
-		x.generation = cmp.Or(generation.Of(r.Context()), x.generation)
+		x.inheritPageStart(r.Context())
 	}
 	s.metrics.inFlight.Inc()
 	defer x.finish()

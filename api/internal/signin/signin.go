@@ -27,6 +27,9 @@ type Caller struct {
 	Session string `json:"i,omitempty"`
 	// Until is when the session is going to end, in Unix seconds. It is set only in the request that redeems a link.
 	Until int64 `json:"-"`
+	// TenantID is the public id of the tenant for which an admin has made the link, because a restored backup may use the slug
+	// for another tenant. It is "" for all other callers, and for a link of a release before 0.14.0.
+	TenantID string `json:"ti,omitempty"`
 }
 
 // Operator is the value of Caller.Tenant for a person who has signed in with the read-only operator token.

@@ -86,6 +86,7 @@ func (req *request) setLinkTenant(link *backoffice.Link, in *types.NewSignInLink
 			return problem.UnknownTenant.New("no tenant has the slug or id %s", problem.Quote(in.Tenant))
 		}
 		link.Tenant = t.Slug
+		link.TenantID = t.PublicID
 	case in.Scopes != nil:
 		return problem.InvalidField.New("scopes applies only to a tenant's link; specify tenant as well")
 	}

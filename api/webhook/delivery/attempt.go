@@ -37,7 +37,7 @@ func (out outcome) failing() bool { return out.err == nil && out.sent && out.res
 // keepsTurn reports whether the later events of the order key must go on waiting for this event.
 func (out outcome) keepsTurn() bool { return out.report.Excused && !endsTurn(out.report.Attempt) }
 
-// errObsolete says that the node has stepped down, or that the event or its destination has changed since the destination's
+// errObsolete says that the term has ended, or that the event or its destination has changed since the destination's
 // delivery loop read them.
 var errObsolete = errors.New("the attempt is obsolete")
 

@@ -12,12 +12,12 @@ import (
 
 // A term delivers events during one leadership term, from when the node becomes leader until it steps down. The decisions
 // are made by one loop for each destination. The term only wakes the destinations that are affected by a change, and holds
-// the resources that they share.
+// the resources that they share. A restore ends the term early, and a new one begins.
 //
 // The lock order is term.mu, then destination.mu. No other lock of this package is taken while reportsMu is held.
 type term struct {
 	// These fields are constant, or safe for concurrent use.
-	ctx                 context.Context // ends when the node steps down
+	ctx                 context.Context // ends when the node steps down or restores a backup
 	worker              *Worker
 	outbox              Outbox
 	pool, temporaryPool *pool

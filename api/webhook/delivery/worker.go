@@ -95,7 +95,7 @@ func newWorker(cfg Config, roots *x509.CertPool) (*Worker, error) {
 
 // Run delivers the outbox's events until ctx ends. The caller must end ctx when the node steps down as leader. Run then
 // cancels the running attempts without recording them in the log, and the next leader repeats them. All goroutines have
-// ended when Run returns. Calls of Run must not overlap.
+// ended when Run returns. Calls of Run must not overlap. A restore needs a new call, as with cluster.Config.OnLeader.
 func (w *Worker) Run(ctx context.Context, outbox Outbox) {
 	t := newTerm(ctx, w, outbox)
 	w.current.Store(t)
