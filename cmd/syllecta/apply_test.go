@@ -39,7 +39,9 @@ func TestApplyTheManual(t *testing.T) {
 	}
 
 	save(page.Code("toml"))
-	run(page.Code("sh"), cli.ExitOK, "5 to create", "5 created", "create destination shop stripe/default crm")
+	run(page.CodeWith("sh", "key generate"), cli.ExitOK)
+	run(page.CodeWith("sh", "--dry-run"), cli.ExitOK, "5 to create")
+	run(page.CodeWith("sh", "apply setup.toml\n"), cli.ExitOK, "5 created", "create destination shop stripe/default crm")
 	audited := func() string { // the node adds an entry about itself at some time
 		all := run("syllecta audit list --json", cli.ExitOK, "destination.create")
 		return strings.Join(regexp.MustCompile(`"action":"(plan|tenant|key|source|destination)\.\w+"`).FindAllString(all, -1), " ")
