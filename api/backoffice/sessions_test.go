@@ -19,6 +19,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // wantEnded shows a cookie to both nodes.
@@ -264,7 +265,8 @@ func TestKeyWarnsBeforeItExpires(t *testing.T) {
 	apitest.WantWarnings(t, s, "/v1/warnings", apitest.AsTenant(key))
 	n.Advance(11 * 24 * time.Hour)
 	warned := "warning key_expires: API key key_e …" + ending[len(ending)-apikey.HintBytes:] + " expires in 9 days, on 2026-12-10 12:00 UTC"
-	apitest.WantWarnings(t, s, "/v1/warnings", apitest.AsTenant(key), warned)
+	list := apitest.WantWarnings(t, s, "/v1/warnings", apitest.AsTenant(key), warned)
+	assert.Equal(t, "the action", list.Warnings[0].Action, "syllecta key create\n# once your service uses the new key: syllecta key revoke key_e")
 	apitest.WantWarnings(t, s, "/v1/warnings", apitest.AsTenant(ending), warned)
 	apitest.WantWarnings(t, s, "/v1/admin/tenants/demo/warnings", apitest.AsAdmin, warned)
 	apitest.WantWarnings(t, s, "/v1/warnings", apitest.AsTenant(other))

@@ -87,7 +87,8 @@ func (x *exchange) unknownOutcomeAdvice() string {
 	case x.resend.ifUnknown():
 		return "the request is safe to repeat"
 	case x.route.Stream:
-		return "the backup was restored if the audit log has a new cluster.restore entry; restoring again discards all writes made since"
+		return "the backup was restored if the audit log has a new cluster.restore entry; restoring again discards all writes made since, " +
+			"so first read: syllecta manual tasks/restore.md#if-a-restore-is-interrupted"
 	case strings.HasSuffix(x.route.Path, "/record"):
 		return "read the record before you repeat the request, because it could remove another client's lock"
 	default:

@@ -162,7 +162,7 @@ func (v *clusterView) stateDiffers() []types.Warning {
 func (v *clusterView) deliveriesHeld() []types.Warning {
 	return warnIf(v.DeliveriesHeld, types.Warning{
 		Severity: failsNow, Count: int64(v.QueuedEvents), Text: "All deliveries are held",
-		Action: "syllecta cluster release-deliveries",
+		Action: "review and release the events as in: syllecta manual tasks/restore.md#release-the-deliveries",
 	})
 }
 

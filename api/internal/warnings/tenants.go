@@ -381,7 +381,8 @@ func (v *tenantView) keyExpires() (found []types.Warning) {
 		label := types.KeyLabel(k.PublicID, k.Name, k.Hint)
 		w.Text = fmt.Sprintf("API key %s%s%s, on %s", label, phrase.ExpiresIn, types.Roughly(left), types.Date(end))
 		if manages {
-			w.Action = v.command("key create") + "\n" + v.command("key revoke "+k.PublicID)
+			// The key still works, so pasting both lines must not revoke it.
+			w.Action = v.command("key create") + "\n# once your service uses the new key: " + v.command("key revoke "+k.PublicID)
 		}
 		found = append(found, w)
 	}
