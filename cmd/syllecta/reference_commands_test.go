@@ -72,7 +72,9 @@ func (p *commandWriter) command(cmd *cobra.Command) {
 		fmt.Fprintf(p, "\nUsage: `%s`\n", cmd.UseLine())
 	}
 	if cmd.HasExample() {
-		fmt.Fprintf(p, "\n```sh\n%s\n```\n", indent.ReplaceAllString(cmd.Example, ""))
+		for block := range strings.SplitSeq(cmd.Example, "\n\n") {
+			fmt.Fprintf(p, "\n```sh\n%s\n```\n", indent.ReplaceAllString(block, ""))
+		}
 	}
 	var rows, common, ofNode []string
 	for _, f := range slices.Concat(visibleFlags(cmd.LocalFlags()), visibleFlags(cmd.InheritedFlags())) {

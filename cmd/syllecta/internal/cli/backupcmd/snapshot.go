@@ -32,6 +32,8 @@ A backup contains all of the cluster's data: tenants, API keys (as hashes), usag
 records with their results. Protect it as carefully as the cluster itself.`,
 		Example: `  syllecta snapshot save backup.snapshot --admin-token-file token
   syllecta snapshot verify backup.snapshot
+
+  # To replace all data in the cluster with the backup:
   syllecta snapshot restore backup.snapshot --admin-token-file token`,
 	}
 	cmd.AddCommand(newSnapshotSave(t), newSnapshotList(t), newSnapshotRestore(t), newSnapshotInspect(t), newSnapshotVerify(t))

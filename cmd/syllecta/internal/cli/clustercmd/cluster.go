@@ -110,7 +110,8 @@ func newClusterRelease(f *cli.AdminFlags) *cobra.Command {
 		Long: `Resume the webhook deliveries that were put on hold when a backup was restored.
 
 An event that was still queued in the backup may have been delivered after the backup was made. Its
-destination then receives it again, with the same webhook-id.
+destination then receives it again, with the same webhook-id. To review those events first, see
+"syllecta manual tasks/restore.md#release-the-deliveries".
 
 Do not run this command during a restore drill, because the events go to your tenants' real
 destinations.`,
@@ -145,7 +146,11 @@ node a new ID.
 The cluster rejects a removal that would leave too few healthy voters. With --force, the node is
 removed anyway, and the cluster cannot acknowledge writes until enough voters are back.`,
 		Example: `  syllecta cluster remove node3 --dry-run
+
+  # If the dry run shows what you expect:
   syllecta cluster remove node3
+
+  # Or, in a script:
   syllecta cluster remove node3 --yes --json`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: completeNode(f),

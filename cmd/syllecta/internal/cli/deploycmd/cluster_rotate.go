@@ -38,7 +38,11 @@ supplied the CA yourself. Such a rotation skips machines that are down or have n
 unfinished until they are replaced, removed or back online. If expired certificates have stopped the
 cluster, it performs both steps at once, and every client then needs the new ca.pem.`,
 		Example: `  syllecta cluster rotate admin-token
+
+  # Or begin to rotate the CA:
   syllecta cluster rotate ca
+
+  # After every client and load balancer has the new ca.pem:
   syllecta cluster rotate ca --finish`,
 		Args:      cobra.ExactArgs(1),
 		ValidArgs: secrets,

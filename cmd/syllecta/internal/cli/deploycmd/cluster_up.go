@@ -64,6 +64,8 @@ terminal. With --json, every run that changes something includes such a link in 
 "backoffice", so keep that output out of logs.`,
 		Example: `  syllecta cluster up --package syllecta.deb admin@node1 admin@node2 admin@node3
   syllecta cluster up --dry-run
+
+  # If node3 has lost its data:
   syllecta cluster up --replace node3`,
 		Args: cobra.ArbitraryArgs,
 	}

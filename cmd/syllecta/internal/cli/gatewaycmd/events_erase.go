@@ -38,6 +38,8 @@ Specify events by ID, or select them with the filter flags. To select all events
 The command asks for confirmation unless you pass --yes. If it is interrupted, run it again.`,
 		Example: `  syllecta events erase evt_0000000000001c9n6bq1v3k2fg --tenant shop
   syllecta events erase --tenant shop --provider stripe --to 2026-11-01 --dry-run
+
+  # To erase events without confirmation:
   syllecta events erase --api-key-file key --type 'customer.*' --yes --json`,
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: completeEvents(f),

@@ -30,6 +30,8 @@ You can still replay an ignored event while its payload is stored. The payload i
 as a dead letter's: 30 days, unless the plan sets a different period.`,
 		Example: `  syllecta events ignore evt_0000000000001c9n6bq1v3k2fg --tenant shop
   syllecta events ignore --tenant shop --provider stripe --destination retired --dry-run
+
+  # To ignore events without confirmation:
   syllecta events ignore --api-key-file key --status delivery_failed --to 2026-11-01 --yes --json`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteFirst(completeEvents(f)),

@@ -53,6 +53,8 @@ webhook. You can also backfill the temporary destination of "syllecta listen".
 In contrast, --destination is only a filter: it selects events that already belong to a destination.`,
 		Example: `  syllecta events replay evt_0000000000001c9n6bq1v3k2fg --tenant shop
   syllecta events replay --tenant shop --status delivery_failed --from 2026-11-01 --dry-run
+
+  # To backfill a destination without confirmation:
   syllecta events replay --api-key-file key --provider stripe --from 7d --to-destination billing --yes --json`,
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cli.CompleteFirst(completeEvents(f)),

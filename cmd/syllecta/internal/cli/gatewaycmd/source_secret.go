@@ -24,6 +24,8 @@ func newSourceRoll(f *cli.TenantFlags) *cobra.Command {
 		Long:  rollHelp("source show"),
 		Example: `  syllecta source roll-signing-secret stripe --tenant shop
   syllecta source roll-signing-secret stripe --tenant shop --overlap 72h --json
+
+  # If a secret has leaked:
   syllecta source roll-signing-secret stripe --tenant shop --overlap 0s`,
 		Args:              cobra.ExactArgs(1),
 		ValidArgsFunction: cli.CompleteFirst(completeSources(f)),

@@ -54,6 +54,8 @@ func newLogStoreConvert(t *cli.Terminal) *cobra.Command {
 		Short: "Convert a stopped node's Raft log to another log store",
 		Long:  convertHelp,
 		Example: `  syllecta log-store convert --data-dir /var/lib/syllecta --to wal --dry-run
+
+  # If the log is intact:
   syllecta log-store convert --data-dir /var/lib/syllecta --to wal`,
 	}
 	flags := cmd.Flags()

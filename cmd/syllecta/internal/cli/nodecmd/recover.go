@@ -59,7 +59,11 @@ func newRecover(t *cli.Terminal, version string) *cobra.Command {
 		Short: "Recover a cluster that has permanently lost its majority",
 		Long:  recoverHelp,
 		Example: `  syllecta recover --data-dir /var/lib/syllecta
+
+  # If this node has the newest data of all survivors:
   syllecta recover --data-dir /var/lib/syllecta --yes
+
+  # Or, to recover with several voters:
   syllecta recover --data-dir /var/lib/syllecta --peer node1=10.0.0.1:4100 --peer node2=10.0.0.2:4100 --yes`,
 	}
 	flags := cmd.Flags()

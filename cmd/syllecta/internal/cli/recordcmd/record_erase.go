@@ -28,7 +28,11 @@ If the command is interrupted, the cluster continues the deletion, and GET /v1/d
 returns its progress. If you run the same command after a deletion has finished, it starts a new
 deletion, which also removes the results saved since the first one.`,
 		Example: `  syllecta record erase signups --prefix ann@example.com/ --tenant shop --dry-run
+
+  # If the dry run shows the right records:
   syllecta record erase signups --prefix ann@example.com/ --tenant shop
+
+  # Or delete a whole scope, without confirmation:
   syllecta record erase trials --all --api-key-file key --yes --json`,
 		Args: cobra.ExactArgs(1),
 	}

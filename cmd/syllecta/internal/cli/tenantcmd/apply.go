@@ -43,6 +43,8 @@ that someone created by hand.
 If the file contains errors, the command reports their line numbers, makes no changes, and exits
 with 2.`,
 		Example: `  syllecta apply setup.toml --dry-run
+
+  # If the dry run shows what you expect:
   syllecta apply setup.toml`,
 		Args: cobra.ExactArgs(1),
 	}
