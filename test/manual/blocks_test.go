@@ -13,6 +13,9 @@ import (
 // operator is the machine that the pages call "your own machine".
 const operator = "laptop"
 
+// pastItems is more than `audit list` and `events list` show by default.
+const pastItems = 123
+
 type pageBlock struct {
 	heading, commands, output string
 	machines                  []string

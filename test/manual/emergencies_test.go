@@ -42,7 +42,8 @@ func (s *site) saveBackup() {
 
 // TestEmergencyAllNodesLost first boots the machines without their data, as if their disks were not mounted.
 func TestEmergencyAllNodesLost(t *testing.T) {
-	s := newSiteWithCluster(t, 3)
+	s := newSiteWithCluster(t, 3, allowDeliveries)
+	s.addPast()
 	s.saveResults(2)
 	s.saveBackup()
 	s.kill(threeMachines...)
@@ -51,7 +52,7 @@ func TestEmergencyAllNodesLost(t *testing.T) {
 		s.await(machine, "systemctl show -P StatusText syllecta | grep 'check that its disk is mounted'")
 	}
 	s.refuses(operator, "syllecta cluster up", "mount the disks")
-	s.emergency("all-nodes-lost").without("Rebuild with bundles").run()
+	s.emergency("all-nodes-lost").without("Rebuild with bundles").reviewPastEvents().run()
 	s.wantResult()
 	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
 }
@@ -153,15 +154,17 @@ func TestEmergencySlowCluster(t *testing.T) {
 }
 
 func TestEmergencyStartedEmpty(t *testing.T) {
-	s := newSiteWithCluster(t, 1, `backup_dir = "/var/lib/syllecta/backups"`, `backup_every = "1s"`, "backup_keep = 1000")
+	s := newSiteWithCluster(t, 1, `backup_dir = "/var/lib/syllecta/backups"`, `backup_every = "1s"`, "backup_keep = 1000", allowDeliveries)
+	s.addPast()
 	s.saveResults(2)
-	s.await("node1", `syllecta snapshot verify "$(ls /var/lib/syllecta/backups/*.snapshot | tail -n 1)" | grep '3 records'`) // one is from cluster up
+	const records = pastItems + 3 // one is from cluster up
+	s.await("node1", fmt.Sprintf(`syllecta snapshot verify "$(ls /var/lib/syllecta/backups/*.snapshot | tail -n 1)" | grep '%d records'`, records))
 	old := regexp.MustCompile(`[0-9a-f]{32}`).FindString(s.sh("node1", "syllecta cluster status"))
 	s.sh("node1", `systemctl stop syllecta
 		find /var/lib/syllecta -mindepth 1 -maxdepth 1 ! -name backups -exec rm -r {} +
 		echo 'bootstrap_expect = 1' >> `+siteSettings+` # as a bundle has it
 		systemctl start syllecta`)
-	s.emergency("started-empty").putIn("d5166923e553e5c638faf99e9ab25248", old).run()
+	s.emergency("started-empty").putIn("d5166923e553e5c638faf99e9ab25248", old).reviewPastEvents().run()
 	s.wantResult()
 }
 

@@ -22,9 +22,11 @@ func TestMachinesInstallAndChangeNodes(t *testing.T) {
 
 func TestMachinesMajorityLost(t *testing.T) {
 	testcluster.Nightly(t)
-	s := newSiteWithCluster(t, 3)
+	s := newSiteWithCluster(t, 3, allowDeliveries)
+	s.addPast()
 	s.saveResults(1)
-	loseMajority(s)
+	loseMajority(s).reviewPastEvents().run()
+	s.wantResult()
 }
 
 // TestMachinesUpgrade upgrades the release's cluster with apt alone, and then loses its majority.
@@ -42,7 +44,8 @@ func TestMachinesUpgrade(t *testing.T) {
 		s.wantResult()
 	}
 	s.sh(operator, "syllecta cluster up "+threeLogins) // writes cluster.toml
-	loseMajority(s)
+	loseMajority(s).run()
+	s.wantResult()
 }
 
 // wantInstalledProgram fails unless a machine's node is ready, and has started since the last installation.
@@ -106,16 +109,15 @@ func TestMachinesCrashAndReboot(t *testing.T) {
 	s.wantResult()
 }
 
-// loseMajority follows the page "Majority lost", in a cluster that has a result.
-func loseMajority(s *site) {
+// loseMajority kills two nodes, and follows the page "Majority lost" up to the recovery.
+func loseMajority(s *site) *manualPage {
 	s.t.Helper()
 	s.awaitApplied()
 	s.kill("node2", "node3")
 	p := s.emergency("majority-lost").without("Rejoin with bundles")
 	p.runUntil("Recover a survivor")
 	s.kill("node2", "node3")
-	p.run()
-	s.wantResult()
+	return p
 }
 
 // TestMachinesServerExample follows the example for three nodes in the help of `syllecta server`.

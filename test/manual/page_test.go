@@ -23,6 +23,8 @@ type manualPage struct {
 	blocks    []pageBlock       // that have not run yet
 	variables map[string]string // for each machine, commands that set them again
 	varying   []*regexp.Regexp
+	// lastOutput is what the most recent block printed.
+	lastOutput string
 }
 
 // open reads a page below docs/. The varying patterns match further output that differs between runs. The test fails unless it
@@ -107,6 +109,7 @@ func (p *manualPage) runBlock(machine string, b pageBlock) error {
 	const file = scriptsDir + "/variables"
 	const keep = `set -a; trap 'export -p | grep -Ev "^declare -x (SSH_|SUDO_|BASH|SHELLOPTS|SHLVL|PWD|OLDPWD)" > ` + file + "' EXIT\n"
 	out, err := p.site.try(machine, p.variables[machine]+keep+b.commands)
+	p.lastOutput = out
 	p.variables[machine] = string(p.site.read(machine, file))
 	if b.output != "" {
 		err = shows(out, b.output, p.varying)

@@ -1,0 +1,158 @@
+//go:build !machines
+
+package manual
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
+	"github.com/syllecta/syllecta/internal/mdtest"
+	"github.com/syllecta/syllecta/test/internal/harness"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+const (
+	restorePage      = "docs/tasks/restore.md"
+	allNodesLostPage = "docs/emergencies/all-nodes-lost.md"
+	majorityLostPage = "docs/emergencies/majority-lost.md"
+	startedEmptyPage = "docs/emergencies/started-empty.md"
+
+	saveAndRestore = "rm -f backup.snapshot; syllecta snapshot save backup.snapshot; syllecta snapshot restore backup.snapshot --yes"
+)
+
+// TestRunbookDrillAtProductionsAddress runs the drill in a shell with production's token, while production has the drill's port.
+func TestRunbookDrillAtProductionsAddress(t *testing.T) {
+	testcluster.Long(t)
+	o := newOperatorShell(t)
+	o.sh("syllecta snapshot save backup.snapshot; syllecta tenant create later")
+	drill := mdtest.Read(t, restorePage).Section("Practice a restore").Code("bash")
+	addresses := regexp.MustCompile(`--http-addr (\S+) --raft-addr (\S+)`).FindStringSubmatch(drill)
+	assert.MustEqual(t, "the drill has addresses", addresses != nil, true)
+
+	output := o.paste(strings.NewReplacer(addresses[1], o.node.Ports.HTTP, addresses[2], harness.FreePorts(t).Raft).Replace(drill))
+
+	assert.Contains(t, "the drill's output", output, "admin token")
+	assert.Contains(t, "production's tenants", o.sh("syllecta tenant list"), "later")
+}
+
+func TestRunbookWithAFailedSafetyCopy(t *testing.T) {
+	testcluster.Long(t)
+	o := newOperatorShell(t)
+	o.sh("syllecta snapshot save backup.snapshot; syllecta tenant create later")
+	block := "BACKUP=backup.snapshot\n" + o.putIn(mdtest.Read(t, startedEmptyPage).Section("Restore it").Code("bash"), "/var/backups", "copies")
+
+	o.paste(block)
+	assert.Contains(t, "the tenants after a failed copy", o.sh("syllecta tenant list"), "later")
+
+	o.sh("mkdir copies")
+	o.paste(block)
+	assert.Lacks(t, "the tenants after a successful copy", o.sh("syllecta tenant list"), "later")
+}
+
+// TestRunbooksFindAnInterruptedRestore looks for a restore that is on neither the first nor the last page of the audit log.
+func TestRunbooksFindAnInterruptedRestore(t *testing.T) {
+	testcluster.Long(t)
+	o := newOperatorShell(t)
+	o.sh(saveAndRestore)
+	o.growAuditLog()
+	for _, page := range []string{restorePage, allNodesLostPage} {
+		output := o.paste(mdtest.Read(t, page).CodeWith("sh", "audit list"))
+		assert.Equal(t, "restores that "+page+" lists", strings.Count(output, "cluster.restore"), 1)
+	}
+}
+
+// TestRunbooksListHeldEventsAfterARestore restores a backup whose audit log has an earlier restore.
+func TestRunbooksListHeldEventsAfterARestore(t *testing.T) {
+	testcluster.Long(t)
+	o := newOperatorShell(t)
+	o.sh(saveAndRestore)
+	awaitLaterSecond(t)
+	o.sendEvents("between")
+	o.sh(saveAndRestore)
+	o.checkHeldEvents(2*pastItems, restorePage, allNodesLostPage, startedEmptyPage)
+}
+
+func TestRunbooksListHeldEventsAfterARecovery(t *testing.T) {
+	testcluster.Long(t)
+	o := newOperatorShell(t)
+	o.node.Kill()
+	o.sh("syllecta recover --yes --data-dir " + o.node.Dir)
+	o.node.Start()
+	o.node.WaitReady()
+	o.checkHeldEvents(pastItems, restorePage, majorityLostPage)
+}
+
+// checkHeldEvents sends new events, and checks that each page lists only the earlier ones, without releasing them.
+func (o *operatorShell) checkHeldEvents(earlier int, pages ...string) {
+	o.t.Helper()
+	if _, err := o.try("date -d '1 second'"); err != nil {
+		o.t.Skip("the blocks are for a node, which has GNU date")
+	}
+	awaitLaterSecond(o.t)
+	o.sendEvents("new")
+	for _, page := range pages {
+		output := o.paste(mdtest.Read(o.t, page).CodeWith("bash", "--status held"))
+		assert.Equal(o.t, "events that "+page+" lists", strings.Count(output, "evt_"), earlier)
+		assert.Equal(o.t, "new events that "+page+" lists", strings.Count(output, "order.new"), 0)
+		assert.Contains(o.t, "the status after the list of "+page, o.sh("syllecta cluster status"), "deliveries are held")
+	}
+}
+
+// awaitLaterSecond waits until the pages, which round times up to a second, can tell new events from earlier ones.
+func awaitLaterSecond(t *testing.T) {
+	t.Helper()
+	later := time.Now().Add(2 * time.Second)
+	testcluster.Eventually(t, "the clock advances", func() bool { return time.Now().After(later) })
+}
+
+func TestRunbookForALeakedKey(t *testing.T) {
+	testcluster.Long(t)
+	o := newOperatorShell(t)
+	leaked := o.sh("syllecta key create --tenant shop")
+	created := o.sh(`unset SYLLECTA_ADMIN_TOKEN; export SYLLECTA_API_KEY=` + o.find(`ck_\S{30,}`, leaked) + `
+		syllecta key create
+		syllecta source destination add generic copy --callback-url ` + o.billing.URL)
+	o.growAuditLog()
+	page := mdtest.Read(t, "docs/tasks/keys.md")
+	id := o.find(`key_\w+`, leaked)
+
+	o.paste(o.putIn(page.CodeWith("bash", "key revoke"), "OLD_KEY_ID", id))
+	changes := o.paste(o.putIn(page.CodeWith("bash", "audit list"), "OLD_KEY_ID", id))
+
+	assert.Contains(t, "the leaked key's changes", changes, o.find(`key_\w+`, created))
+	assert.Contains(t, "the leaked key's changes", changes, "destination.create")
+}
+
+func TestRunbookFindsAllEventsOfAPerson(t *testing.T) {
+	testcluster.Long(t)
+	o := newOperatorShell(t)
+	page := mdtest.Read(t, "docs/tasks/erasure.md")
+	step := o.find("syllecta events search[^`]+", page.Before("Delete records").Text)
+	found := o.paste(step)
+	assert.Equal(t, "events that the step finds", strings.Count(found, "evt_"), pastItems)
+	assert.Equal(t, "events that the block finds", strings.Count(o.paste(page.CodeWith("sh", "events search")), "evt_"), pastItems)
+
+	o.sh("syllecta events erase --tenant shop --yes " + o.find(`evt_\w+`, found))
+	assert.Equal(t, "events that the repeated step finds", strings.Count(o.paste(step), "evt_"), pastItems-1)
+}
+
+// TestRunbookReplaysATakenBacklog selects events that arrived before the wrong receiver began to accept them.
+func TestRunbookReplaysATakenBacklog(t *testing.T) {
+	testcluster.Long(t)
+	upToDate := time.Now().UTC().Format(time.RFC3339)
+	o := newOperatorShell(t)
+	o.billing.Down.Store(false)
+	testcluster.Eventually(t, "the backlog is delivered", func() bool {
+		o.sh("syllecta events replay --tenant shop --status queued --all --yes")
+		return !strings.Contains(o.sh("syllecta events list --tenant shop --status queued"), "evt_")
+	})
+	block := mdtest.Read(t, "docs/emergencies/failed-deliveries.md").Section("Another listener is taking the events").Code("sh")
+
+	output := o.paste(o.putIn(o.putIn(block, "stripe", "generic"), "SINCE", upToDate))
+
+	assert.Contains(t, "the count", output, fmt.Sprint(pastItems, " events would be replayed"))
+}
