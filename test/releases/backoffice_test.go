@@ -21,13 +21,22 @@ var (
 	ignoreLink = regexp.MustCompile(`href="([^"]*/ignores\?[^"]*)"`)
 )
 
-// TestLastReleaseAppliesTodaysFilters sends today's forms to a node of the last release, as a load balancer does during an
-// upgrade. A filter that the node dropped would make it ignore too many events.
-func TestLastReleaseAppliesTodaysFilters(t *testing.T) {
+// TestReleasesApplyTodaysFilters sends today's forms to a node of a release, as a load balancer does during an upgrade. A filter
+// that the node dropped would make it ignore too many events. Releases before 0.12.0 are known to drop the time range.
+func TestReleasesApplyTodaysFilters(t *testing.T) {
 	t.Parallel()
-	last := releases[len(releases)-1]
-	c := startCluster(t, last, newKEK(t, last))
-	c.wantLevel(t, last.level)
+	var withTimeRange []version
+	for _, r := range testcluster.ReleasesFrom("0.12.0") {
+		withTimeRange = append(withTimeRange, released(r.Version()))
+	}
+	for _, release := range chosen(withTimeRange) {
+		t.Run(release.name, func(t *testing.T) { checkTodaysFilters(t, release) })
+	}
+}
+
+func checkTodaysFilters(t *testing.T, release version) {
+	c := startCluster(t, release, newKEK(t, release))
+	c.wantLevel(t, release.level)
 	assert.Must(t, c.StopNode(0))
 	assert.Must(t, c.StartNode(0, today.binary(t)))
 	assert.Must(t, c.WaitReady())
