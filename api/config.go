@@ -100,6 +100,9 @@ type Config struct {
 
 	// Vault encrypts the secrets of sources and the payloads of events. Without a Vault, neither can be stored.
 	Vault *envelope.Vault
+	// ReloadKEKs makes Vault read its key file at once, and returns the keys of that file. After an error, Vault keeps its last
+	// valid keys. It may be called by several goroutines at a time. nil means that Vault has no file.
+	ReloadKEKs func() (*envelope.KEKs, error)
 	// CheckCallback returns an error if the node must not deliver to a callback URL. nil allows all valid URLs. It may be
 	// called by several goroutines at a time.
 	CheckCallback func(url string) error
@@ -249,6 +252,7 @@ func (c Config) ofRecords() recordapi.Config {
 func (c Config) ofGateway() gatewayapi.Config {
 	return gatewayapi.Config{
 		Vault:         c.Vault,
+		ReloadKEKs:    c.ReloadKEKs,
 		CheckCallback: c.CheckCallback,
 		DialProvider:  c.DialProvider,
 		Destination:   c.Destination,

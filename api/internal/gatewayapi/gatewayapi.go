@@ -55,6 +55,7 @@ var _ Node = (*cluster.Node)(nil)
 // Config is the gateway's part of api.Config, which explains the fields.
 type Config struct {
 	Vault         *envelope.Vault
+	ReloadKEKs    func() (*envelope.KEKs, error)
 	CheckCallback func(url string) error
 	DialProvider  delivery.DialFunc
 	Destination   func(*fsm.Source) delivery.DestinationState
@@ -106,6 +107,7 @@ func (a *API) CloseIdleConnections() { a.certificates.Client.CloseIdleConnection
 
 // AddFacts adds the state of this node's gateway to f, which is part of the status that the node reports to its peers.
 func (a *API) AddFacts(f *cluster.APIFacts) {
+	a.refreshKEKs() // a rewrap on the leader may be waiting for this report
 	f.LockedTenants = a.tenantsMissingKEK()
 	f.InvalidSignatures = a.invalidSignatures.Load()
 	f.KEKs = cluster.KEKFacts{Reported: true, IDs: a.Vault.IDs()}

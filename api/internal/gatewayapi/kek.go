@@ -3,6 +3,7 @@ package gatewayapi
 import (
 	"context"
 
+	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
@@ -18,23 +19,24 @@ const (
 )
 
 // rewrapDataKeys re-encrypts the tenants' data keys with the current key-encryption key. Data keys that already use that key are
-// skipped, so you can repeat the request at any time. Nothing changes while a reachable node is missing the current key.
+// skipped, so you can repeat the request at any time. The leader first reloads its key file. Nothing changes while that file is
+// unusable, or while a reachable node is missing the current key. Remove an old key only if the response reports the new one.
 func rewrapDataKeys(ctx context.Context, req *request, _ struct{}) (*types.RewrappedKeys, error) {
 	if err := req.CatchUp(ctx); err != nil {
 		return nil, err
 	}
-	unchecked, err := req.awaitKEKs(ctx)
+	vault, unchecked, err := req.awaitKEKs(ctx)
 	if err != nil {
 		return nil, err
 	}
-	current, ok := req.api.Vault.Current()
+	current, ok := vault.Current()
 	if !ok {
 		return nil, problem.NoKEK.New("this node has no key-encryption key: create one with syllecta kek generate, copy it to every " +
 			"node, and start the nodes with --kek-file; nothing was changed")
 	}
 
 	out := &types.RewrappedKeys{KEK: current, UncheckedNodes: unchecked}
-	calls := req.planRewrap(out)
+	calls := req.planRewrap(vault, out)
 	if len(calls) == 0 {
 		return out, nil
 	}
@@ -58,12 +60,12 @@ func rewrapDataKeys(ctx context.Context, req *request, _ struct{}) (*types.Rewra
 
 // planRewrap returns the commands that rewrap up to maxRewraps data keys. In the response out, it reports the keys that it
 // cannot decrypt, and counts the keys that remain for a later request.
-func (req *request) planRewrap(out *types.RewrappedKeys) (calls []cluster.Call) {
+func (req *request) planRewrap(vault *envelope.Vault, out *types.RewrappedKeys) (calls []cluster.Call) {
 	for _, t := range req.Node().Directory().Tenants() {
 		if t.DataKey == "" {
 			continue
 		}
-		wrapped, changed, err := req.api.Vault.Rewrap(t.PublicID, []byte(t.DataKey))
+		wrapped, changed, err := vault.Rewrap(t.PublicID, []byte(t.DataKey))
 		switch {
 		case err != nil && len(out.Unreadable) < maxUnreadable:
 			out.Unreadable = append(out.Unreadable, types.UnreadableKey{Tenant: t.Slug, Detail: err.Error()})

@@ -18,6 +18,7 @@ import (
 // checkKEKs checks whether the nodes can decrypt a set of data keys. For example, use it to verify that the nodes have the
 // key-encryption keys for a backup. It changes nothing, and works without a leader.
 func checkKEKs(_ context.Context, req *request, in types.KEKCheck) (*types.KEKFit, error) {
+	req.api.refreshKEKs()
 	needs := kekNeeds{}
 	for tenantID, text := range in.DataKeys {
 		wrapped, err := base64.StdEncoding.DecodeString(text)
@@ -50,6 +51,7 @@ func (n kekNeeds) add(v *envelope.Vault, tenantID string, wrapped []byte) bool {
 // no tenant has a data key.
 func (a *API) KEKFit(of *pipeline.Request) *types.KEKFit {
 	req := a.request(of)
+	req.api.refreshKEKs()
 	needs := kekNeeds{}
 	for _, t := range req.Node().Directory().Tenants() {
 		needs.add(req.api.Vault, t.PublicID, []byte(t.DataKey))

@@ -15,24 +15,56 @@ import (
 // kekSpreadTime is how long a node may need to notice that its --kek-file has changed, and to report its new keys.
 const kekSpreadTime = 3 * time.Second
 
-// awaitKEKs waits until no node is known to lack a key-encryption key, and returns a problem if that takes longer than
-// kekSpreadTime.
+// awaitKEKs waits until this node's key file is valid, and no node is known to lack a key-encryption key. It returns a vault
+// with the keys that it has checked, or a problem if the wait takes longer than kekSpreadTime.
 //
 // It is called before a rewrap, which re-encrypts the data keys with a new key-encryption key. The return value `unchecked`
 // lists the nodes whose keys are unknown. Such nodes do not prevent the rewrap, because a leaked key must be replaceable while
 // a member is down. When that member returns, it needs only the new --kek-file to read everything again.
-func (req *request) awaitKEKs(ctx context.Context) (unchecked []string, err error) {
+func (req *request) awaitKEKs(ctx context.Context) (checked *envelope.Vault, unchecked []string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, kekSpreadTime)
 	defer cancel()
 	for {
-		faults, unchecked := kekFaults(req.Node().Status().Nodes, req.api.Vault.IDs())
-		if len(faults) == 0 {
-			return unchecked, nil
+		checked, unchecked, err = req.compareKEKs()
+		if err == nil {
+			return checked, unchecked, nil
 		}
 		if !ctxtime.Sleep(ctx, kekSpreadTime/20) {
-			return nil, problem.NoKEK.New("%s: give every node the same --kek-file; nothing was changed", strings.Join(faults, ", "))
+			return nil, nil, err
 		}
 	}
+}
+
+// compareKEKs is one attempt of awaitKEKs.
+func (req *request) compareKEKs() (checked *envelope.Vault, unchecked []string, err error) {
+	vault, err := req.api.reloadVault()
+	status := req.Node().Status()
+	if err != nil {
+		// The keys in memory are no substitute, because the file may have a newer one.
+		return nil, nil, problem.NoKEK.New("%s cannot load its --kek-file: %v; nothing was changed", status.NodeID, err)
+	}
+	faults, unchecked := kekFaults(status.Nodes, vault.IDs())
+	if len(faults) > 0 {
+		return nil, nil, problem.NoKEK.New("%s: give every node the same --kek-file; nothing was changed", strings.Join(faults, ", "))
+	}
+	return vault, unchecked, nil
+}
+
+// reloadVault makes the node read its key file at once. The returned vault keeps that file's keys, even if the file changes again.
+func (a *API) reloadVault() (*envelope.Vault, error) {
+	if a.ReloadKEKs == nil {
+		return a.Vault, nil
+	}
+	keks, err := a.ReloadKEKs()
+	if err != nil {
+		return nil, err
+	}
+	return envelope.NewVault(keks), nil
+}
+
+// refreshKEKs brings a.Vault up to date before a report on the node's keys.
+func (a *API) refreshKEKs() {
+	_, _ = a.reloadVault() // the node logs an unusable file and keeps its last valid keys, which the report then describes
 }
 
 // kekFaults returns an error message for each node that lacks the current key-encryption key of any other node. The

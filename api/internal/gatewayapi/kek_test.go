@@ -2,6 +2,7 @@ package gatewayapi_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -13,7 +14,9 @@ import (
 	"github.com/syllecta/syllecta/api/internal/gatewayapi"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const rewrapPath = "/v1/admin/kek/rewrap"
@@ -153,4 +156,88 @@ func TestRewrapRefuses(t *testing.T) {
 	if a := callRewrap(t, s); a.Rewrapped != 0 || a.Remaining != 0 {
 		t.Errorf("once more: got %+v", a)
 	}
+}
+
+// keyFile stands for a key file to which a new key was just added. A vault that follows it has only the old key until a reload.
+type keyFile struct {
+	oldID    string
+	newID    string
+	loaded   *envelope.KEKs
+	content  *envelope.KEKs
+	failures int // how many reloads fail before one succeeds
+}
+
+func (f *keyFile) reload() (*envelope.KEKs, error) {
+	if f.failures > 0 {
+		f.failures--
+		return nil, errors.New("the file is half-written")
+	}
+	f.loaded = f.content
+	return f.loaded, nil
+}
+
+// serverWithAddedKey returns a server that follows a keyFile, and has one data key under the old key.
+func serverWithAddedKey(t *testing.T) (*apitest.Server, *fakenode.Node, *keyFile) {
+	t.Helper()
+	lines, ids := kekLines(2)
+	file := &keyFile{
+		newID:   ids[0],
+		oldID:   ids[1],
+		loaded:  assert.MustGet(envelope.ParseKEKs([]byte(lines[1]))),
+		content: assert.MustGet(envelope.ParseKEKs([]byte(strings.Join(lines, "\n")))),
+	}
+	n, _ := fakenode.New(t, "n1")
+	giveDataKey(t, n, vaultOf(t, lines[1]), 1)
+	s := apitest.NewServer(t, n, func(c *api.Config) {
+		c.Vault = envelope.FollowingVault(func() *envelope.KEKs { return file.loaded })
+		c.ReloadKEKs = file.reload
+	})
+	return s, n, file
+}
+
+// storedKEK returns the id of the key that encrypts the first tenant's data key.
+func storedKEK(n *fakenode.Node) string {
+	return assert.MustGet(envelope.WrappedUnder([]byte(n.Directory().Tenant(1).DataKey)))
+}
+
+func TestRewrapWaitsForAHalfWrittenFile(t *testing.T) {
+	t.Parallel()
+	s, n, file := serverWithAddedKey(t)
+	file.failures = 2
+	assert.Equal(t, "the reported key", callRewrap(t, s).KEK, file.newID)
+	assert.Equal(t, "the stored key", storedKEK(n), file.newID)
+}
+
+func TestRewrapWaitsUntilPeersHaveTheAddedKey(t *testing.T) {
+	t.Parallel()
+	s, n, file := serverWithAddedKey(t)
+	const reportsWithoutKey = 2
+	reports := 0
+	s.Attach(apitest.ThreeNodes{Node: n, Change: func(nodes []cluster.NodeStatus) {
+		reports++
+		nodes[1].KEKs = cluster.KEKFacts{Reported: true, IDs: []string{file.oldID}}
+		if reports > reportsWithoutKey {
+			nodes[1].KEKs.IDs = file.content.IDs()
+		}
+	}})
+	callRewrap(t, s)
+	assert.Equal(t, "reports that the leader read", reports, reportsWithoutKey+1)
+	assert.Equal(t, "the stored key", storedKEK(n), file.newID)
+}
+
+// TestRewrapUsesOnlyTheKeyThatItChecked: the peers may lack a key that the leader loads in the middle of a rewrap.
+func TestRewrapUsesOnlyTheKeyThatItChecked(t *testing.T) {
+	t.Parallel()
+	s, n, file := serverWithAddedKey(t)
+	withNewKey := file.content
+	file.content = file.loaded
+	s.Attach(apitest.ThreeNodes{Node: n, Change: func([]cluster.NodeStatus) { file.loaded = withNewKey }})
+	assert.Equal(t, "the reported key", callRewrap(t, s).KEK, file.oldID)
+	assert.Equal(t, "the stored key", storedKEK(n), file.oldID)
+}
+
+func TestNodeReportsAnAddedKeyAtOnce(t *testing.T) {
+	t.Parallel()
+	s, _, file := serverWithAddedKey(t)
+	assert.Equal(t, "the first reported key", s.Facts().KEKs.IDs[0], file.newID)
 }

@@ -13,6 +13,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -118,11 +119,11 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build, ha
 }
 
 // prepare reads the files that the settings name, and returns the API. It starts nothing.
-func prepare(s *settings.Node, files *reloads) (_ *api.Server, err error) {
+func prepare(s *settings.Node, files *reloads) (*api.Server, error) {
 	if err := secureHTTP(s, files); err != nil {
 		return nil, err
 	}
-	if s.API.Vault, err = openVault(s.KEKFile, s.API.Logger, files); err != nil {
+	if err := openVault(s, files); err != nil {
 		return nil, err
 	}
 	if err := deliverEvents(s); err != nil {
@@ -240,19 +241,38 @@ func logStart(log *slog.Logger, s settings.Node, version string) {
 	}
 }
 
-// openVault reads the key-encryption keys and returns a vault, which reloads them when their file changes. Without a file the
-// vault has no keys.
-func openVault(path string, log *slog.Logger, onHangUp *reloads) (*envelope.Vault, error) {
+// openVault reads the key-encryption keys and gives the API a vault, which reloads them when their file changes. Without a file
+// the vault has no keys.
+func openVault(s *settings.Node, onHangUp *reloads) error {
+	path := s.KEKFile
 	if path == "" {
-		return envelope.NewVault(nil), nil
+		s.API.Vault = envelope.NewVault(nil)
+		return nil
 	}
 	files, err := cluster.NewReloaded(func() (*envelope.KEKs, error) { return envelope.LoadKEKs(path) }, path)
 	if err != nil {
-		return nil, fmt.Errorf("key-encryption keys: %w", err)
+		return fmt.Errorf("key-encryption keys: %w", err)
 	}
-	kept := &onDemand[*envelope.KEKs]{files: files, what: "file of key-encryption keys", log: log}
+	kept := &onDemand[*envelope.KEKs]{files: files, what: "file of key-encryption keys", log: s.API.Logger}
 	onHangUp.add(kept.reloadNow)
-	return envelope.FollowingVault(kept.current), nil
+	s.API.Vault = envelope.FollowingVault(kept.current)
+	s.API.ReloadKEKs = func() (*envelope.KEKs, error) { return reloadKEKs(kept, path) }
+	return nil
+}
+
+// reloadKEKs reloads the key file even if no check is due. It returns the keys in use, or an error if they are not the file's.
+func reloadKEKs(kept *onDemand[*envelope.KEKs], path string) (*envelope.KEKs, error) {
+	kept.reload()
+	inUse := kept.files.Current()
+	// A reload reports each failure only once, so its silence does not prove that the file is valid.
+	inFile, err := envelope.LoadKEKs(path)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Equal(inUse.IDs(), inFile.IDs()) {
+		return nil, fmt.Errorf("%s changed while it was being read", path)
+	}
+	return inUse, nil
 }
 
 // deliverEvents configures the node to deliver events while it is the leader. It also configures the API to refuse

@@ -123,6 +123,14 @@ func TestSecureHTTP(t *testing.T) {
 	}
 }
 
+func vaultFrom(path string, log *slog.Logger) (*envelope.Vault, error) {
+	var s settings.Node
+	s.KEKFile = path
+	s.API.Logger = log
+	err := openVault(&s, new(reloads))
+	return s.API.Vault, err
+}
+
 // TestVaultFollowsItsFile: a running server works with the keys that the file has now, and never loses good ones to a
 // file that makes no sense.
 func TestVaultFollowsItsFile(t *testing.T) {
@@ -133,7 +141,7 @@ func TestVaultFollowsItsFile(t *testing.T) {
 		next, nextLine := envelope.NewKEK()
 		write(t, path, firstLine)
 		var log strings.Builder
-		vault, err := openVault(path, slog.New(slog.NewTextHandler(&log, nil)), new(reloads))
+		vault, err := vaultFrom(path, slog.New(slog.NewTextHandler(&log, nil)))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -154,10 +162,10 @@ func TestVaultFollowsItsFile(t *testing.T) {
 func TestOpenVaultRefuses(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "kek")
-	if _, err := openVault(path, slog.New(slog.DiscardHandler), new(reloads)); err == nil || !strings.Contains(err.Error(), "key-encryption keys: open ") {
+	if _, err := vaultFrom(path, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), "key-encryption keys: open ") {
 		t.Errorf("no file: got %v", err)
 	}
-	vault, err := openVault("", slog.New(slog.DiscardHandler), new(reloads))
+	vault, err := vaultFrom("", slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
