@@ -23,7 +23,7 @@ func newKEK(t *cli.Terminal) *cobra.Command {
 		Use:   "kek",
 		Short: "Manage the key-encryption key that protects webhook secrets and payloads",
 		Example: `  syllecta kek generate --out kek
-  syllecta kek generate --out kek --add
+  syllecta kek generate --out kek --add   # then copy the file to every node
   syllecta kek rewrap`,
 	}
 	cmd.AddCommand(newKEKGenerate(t), newKEKRewrap(t))
@@ -168,11 +168,16 @@ func newKEKRewrap(t *cli.Terminal) *cobra.Command {
 		Use:   "rewrap",
 		Short: "Re-encrypt all data keys with the current key-encryption key",
 		Long: `Re-encrypt the data keys of all tenants with the current key-encryption key, which is the first key
-in the leader's key file. If a reachable node is missing that key, the command reports the node and
-makes no changes.
+in the leader's key file. The leader reloads that file first, and waits a few seconds for the other
+nodes. If the file is unusable, or a reachable node is still missing the key, the command reports the
+node and makes no changes.
 
-Afterward, the cluster no longer needs the old keys, but earlier backups still do. Keep the old keys
-for as long as you might restore one of those backups.`,
+Remove an old key from the nodes only if the command succeeds and its output shows the new key. A
+changed file can arrive late, as a Kubernetes Secret does. If the output shows an old key, wait until
+every node has the new file, and run the command again. Repeating it is safe.
+
+Earlier backups still need the old keys. Keep a copy of those keys for as long as you might restore
+one of those backups.`,
 		Example: `  syllecta kek rewrap
   syllecta kek rewrap --json`,
 	}
@@ -227,6 +232,8 @@ func printRewrapped(t *cli.Terminal, all *types.RewrappedKeys) error {
 		return err
 	}
 	if len(all.Unreadable) == 0 {
+		fmt.Fprintf(t.Err, "Remove old keys from the nodes only if %s is your new key, and keep a copy for earlier backups.\n"+
+			"Otherwise, wait until every node has the new --kek-file, and run this command again.\n", cli.Printable(all.KEK))
 		return nil
 	}
 	w := t.NewTable("TENANT", "CANNOT BE DECRYPTED")

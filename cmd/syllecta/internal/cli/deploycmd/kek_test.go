@@ -136,7 +136,9 @@ func TestKEKRewrap(t *testing.T) {
 		code     int
 	}{
 		"one": {`{"kek":"kek_1","rewrapped":1,"remaining":0,"unreadable":[]}`, nil,
-			"1 data key re-encrypted with kek_1\n", "", cli.ExitOK},
+			"1 data key re-encrypted with kek_1\n", "only if kek_1 is your new key", cli.ExitOK},
+		"repeated": {`{"kek":"kek_1","rewrapped":0,"remaining":0,"unreadable":[]}`, nil,
+			"0 data keys re-encrypted with kek_1\n", "only if kek_1 is your new key", cli.ExitOK},
 		"as JSON": {`{"kek":"kek_1","rewrapped":2,"remaining":0,"unreadable":[]}`, []string{"--json"},
 			`{"kek":"kek_1","rewrapped":2,"remaining":0,"unreadable":[]}` + "\n", "", cli.ExitOK},
 		"unreadable": {`{"kek":"kek_1","rewrapped":0,"remaining":0,"unreadable":[{"tenant":"shop","detail":"lacks kek_0"}],"moreUnreadable":4}`, nil,
