@@ -127,7 +127,6 @@ func TestRewrapReportsAnUnusableKeyFile(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
 	for name, damage := range map[string]func(path string) error{
-		"missing":            os.Remove,
 		"half-written":       func(path string) error { return os.Truncate(path, 30) },
 		"readable by others": func(path string) error { return os.Chmod(path, 0o644) },
 	} {
@@ -149,12 +148,21 @@ func TestRewrapReportsAnUnusableKeyFile(t *testing.T) {
 	}
 }
 
+func TestRewrapWithoutAKeyFileUsesTheLoadedKeys(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	c := newKEKCluster(t, 1)
+	id, _ := firstKey(t, c.file)
+	assert.Must(t, os.Remove(c.file))
+	assert.Contains(t, "the output", c.run(t, c.Leader(), "kek rewrap"), "0 data keys re-encrypted with "+id)
+}
+
 // TestForwardedRewrapReportsTheLeadersError: the follower must outlast the leader's whole wait for a valid file.
 func TestForwardedRewrapReportsTheLeadersError(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
 	c := newKEKCluster(t, 3, "--followers=forward")
-	assert.Must(t, os.Remove(c.file))
+	assert.Must(t, os.Truncate(c.file, 30))
 	output, err := harness.Command(t.Context(), c.Followers()[0], "kek", "rewrap")
 	assert.ErrorContains(t, err, "exit status")
 	assert.Contains(t, "the error", output, "cannot load its --kek-file")

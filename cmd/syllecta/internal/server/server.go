@@ -260,12 +260,15 @@ func openVault(s *settings.Node, onHangUp *reloads) error {
 	return nil
 }
 
-// reloadKEKs reloads the key file even if no check is due. It returns the keys in use, or an error if they are not the file's.
+// reloadKEKs reloads the key file even if no check is due. It returns the keys in use, or an error if the file may have others.
 func reloadKEKs(kept *onDemand[*envelope.KEKs], path string) (*envelope.KEKs, error) {
 	kept.reload()
 	inUse := kept.files.Current()
 	// A reload reports each failure only once, so its silence does not prove that the file is valid.
 	inFile, err := envelope.LoadKEKs(path)
+	if errors.Is(err, os.ErrNotExist) { // an operator may remove the file once the node has loaded it
+		return inUse, nil
+	}
 	if err != nil {
 		return nil, err
 	}
