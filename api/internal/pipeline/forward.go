@@ -272,7 +272,9 @@ func (c *Caller) readResponse(resp *leaderResponse, redirectable bool) (attemptR
 		resp.code = codec.ProblemCode(refusal)
 		c.overloaded = bytes.Contains(refusal, []byte(problem.OverloadDetail))
 		c.ticketRefused = resp.code == problem.RedirectExpired.Code
-		if result := c.refusalResult(resp.code); result != responded {
+		// After a restore, the leader would reject each further attempt, too.
+		isFinal := !c.ambiguous && bytes.Contains(refusal, []byte(errRestored.Error()))
+		if result := c.refusalResult(resp.code); result != responded && !isFinal {
 			return result, nil
 		}
 		resp.body = bytes.NewReader(refusal)

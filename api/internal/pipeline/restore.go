@@ -20,6 +20,8 @@ import (
 //   - Every result passes checkResult, so nothing that a handler has read from the restored state reaches the client.
 //   - The request makes no further attempt to reach the leader.
 //   - A follower may load the restored state much later than the leader. So it tells the leader how old the request is.
+//
+// A client that follows a redirect sends a new request, as one that retries does. The leader looks up its API key again.
 
 var errRestored = errors.New("a backup was restored during this request")
 

@@ -176,6 +176,8 @@ func TestLateFollowerForwardsOnlyNewRequests(t *testing.T) {
 	w := httptest.NewRecorder()
 	p.FollowerAPI.ServeHTTP(w, r)
 	assert.Equal(t, "status", w.Code, http.StatusServiceUnavailable)
+	assert.Contains(t, "the problem", w.Body.String(), "a backup was restored")
+	assert.Equal(t, "forwarded requests", len(p.Reached()), 1)
 	assert.Equal(t, "proposed calls", len(p.Leader.Proposed()), 0)
 
 	w = apitest.Call(t, p.FollowerAPI, "PUT", path, body, apitest.AsAdmin)
