@@ -3,9 +3,11 @@ package backupcmd
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
+	"net"
 	"os"
 	"strings"
 	"syscall"
@@ -115,6 +117,10 @@ func (f *restoreFlags) restore(ctx context.Context, path string) error {
 
 	done, err := f.upload(ctx, c, content, file.bytes)
 	if err != nil {
+		if mayHaveRestored(err) {
+			fmt.Fprintln(f.Term.Err, "The backup may have been restored. Restoring again discards all writes made since, so first read:\n"+
+				"syllecta manual tasks/restore.md#if-a-restore-is-interrupted")
+		}
 		return err
 	}
 	// A leader of an older release does not report on key-encryption keys, so use this command's own check in that case.
@@ -219,6 +225,14 @@ func (f *restoreFlags) confirm(ctx context.Context, c *client.Client, file *insp
 		return cli.Fail(cli.ExitFailure, fmt.Errorf("the input does not match the cluster name %q; nothing was changed", now.ClusterName))
 	}
 	return nil
+}
+
+// mayHaveRestored reports whether a failed upload may have reached a node, and no node has said what became of it.
+func mayHaveRestored(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "dial" {
+		return false
+	}
+	return client.CodeOf(err) == ""
 }
 
 // upload sends the backup to the cluster. It shows the progress of the transfer. Once everything is sent, it shows the

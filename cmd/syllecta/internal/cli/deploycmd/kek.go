@@ -23,7 +23,11 @@ func newKEK(t *cli.Terminal) *cobra.Command {
 		Use:   "kek",
 		Short: "Manage the key-encryption key that protects webhook secrets and payloads",
 		Example: `  syllecta kek generate --out kek
-  syllecta kek generate --out kek --add   # then copy the file to every node
+
+  # To rotate the key, add a new one:
+  syllecta kek generate --out kek --add
+
+  # After you have copied the file to every node:
   syllecta kek rewrap`,
 	}
 	cmd.AddCommand(newKEKGenerate(t), newKEKRewrap(t))
