@@ -116,6 +116,8 @@ func TestRunbookForALeakedKey(t *testing.T) {
 	created := o.sh(`unset SYLLECTA_ADMIN_TOKEN; export SYLLECTA_API_KEY=` + o.find(`ck_\S{30,}`, leaked) + `
 		syllecta key create
 		syllecta source destination add generic copy --callback-url ` + o.billing.URL)
+	link := o.sh(`curl -fsS -X POST "$SYLLECTA_SERVER/v1/sign-in-links" -H "Authorization: Bearer ` + o.find(`ck_\S{30,}`, leaked) + `"`)
+	o.sh("curl -fsS -d '' '" + o.find(`http[^"]+`, link) + "'")
 	o.growAuditLog()
 	page := mdtest.Read(t, "docs/tasks/keys.md")
 	id := o.find(`key_\w+`, leaked)
@@ -125,6 +127,7 @@ func TestRunbookForALeakedKey(t *testing.T) {
 
 	assert.Contains(t, "the leaked key's changes", changes, o.find(`key_\w+`, created))
 	assert.Contains(t, "the leaked key's changes", changes, "destination.create")
+	assert.Contains(t, "the leaked key's changes", changes, o.find(`lnk_\w+`, link))
 }
 
 func TestRunbookFindsAllEventsOfAPerson(t *testing.T) {
