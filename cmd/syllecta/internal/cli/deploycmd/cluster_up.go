@@ -63,8 +63,6 @@ The run that creates the cluster prints an admin sign-in link for the Backoffice
 terminal. With --json, every run that changes something includes such a link in the field
 "backoffice", so keep that output out of logs.`,
 		Example: `  syllecta cluster up --package syllecta.deb admin@node1 admin@node2 admin@node3
-
-  # To preview a later change of cluster.toml:
   syllecta cluster up --dry-run
 
   # If node3 has lost its data:
