@@ -16,8 +16,7 @@ def threads_are_greenlets() -> bool:
 
 def only_io_is_patched() -> bool:
     """Reports whether greenlets wait for sockets while threads are real, as after patch_all(thread=False)."""
-    monkey = sys.modules.get("gevent.monkey")
-    return bool(monkey and monkey.is_module_patched("socket") and not threads_are_greenlets())
+    return _ask_monkey("is_module_patched", "socket") and not threads_are_greenlets()
 
 
 def new_selector() -> selectors.BaseSelector:
@@ -43,5 +42,12 @@ def new_signal() -> tuple[Callable[[], object], Callable[[float], object]]:
 
 
 def _original(module: str, name: str, current: Any) -> Any:
-    monkey = sys.modules.get("gevent.monkey")
-    return monkey.get_original(module, name) if monkey and monkey.is_object_patched(module, name) else current
+    if _ask_monkey("is_object_patched", module, name):
+        return sys.modules["gevent.monkey"].get_original(module, name)
+    return current
+
+
+def _ask_monkey(question: str, *names: str) -> bool:
+    """Another thread may still be importing gevent.monkey. The module then lacks functions, and has patched nothing."""
+    ask = getattr(sys.modules.get("gevent.monkey"), question, None)
+    return bool(ask and ask(*names))
