@@ -176,7 +176,9 @@ func TestKubernetesMajorityLost(t *testing.T) {
 	l.do("start", "4")
 	l.do("start", "5")
 
-	l.follow("Majority lost")
+	for _, block := range l.recoveryRecipe("Recover a surviving volume") {
+		l.sh(block)
+	}
 	l.awaitVoters(3)
 	l.sh("kubectl exec syllecta-2 -- syllecta cluster status | grep syllecta-0c")
 	l.checkCustomised()
@@ -190,7 +192,7 @@ func TestKubernetesRecoveryBesideOldVolumes(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 3)
 	l.start(current)
-	steps := l.recipe("Majority lost")
+	steps := l.recoveryRecipe("Recover a surviving volume")
 	stopAll, inspect, recoverVolume := steps[0], steps[2], steps[3]
 	l.sh(stopAll + inspect + recoverVolume)
 	l.sh("kubectl delete pod/syllecta-recover; kubectl scale statefulset/syllecta --replicas 3")
