@@ -8,6 +8,8 @@ import "time"
 //
 // Date follows the wall clocks within one round of pings. The stored date (State.date) follows them only after wallPatience,
 // so it is stale for that long after all clocks were set, or after the machine has slept.
+//
+// The cluster clock, which measures leases and TTLs, is separate from the date. It never speeds up to catch up.
 func (p *peers) Date() time.Time {
 	own, date := p.ownAndMajorityDate()
 	if date.Sub(own).Abs() < wallStep {
@@ -36,6 +38,9 @@ func (p *peers) ownAndMajorityDate() (own, majority time.Time) {
 //
 // With an even number of clocks, `stored` breaks the tie. Otherwise one wrong clock could decide the date of three voters
 // while one of them is down.
+//
+// For example, if only two voters are running and their clocks differ, the cluster keeps counting from the time that it last
+// agreed on. If all nodes have restarted since then, it uses the earlier of the two clocks.
 func (p *peers) majorityDate(stored time.Time) time.Time {
 	voters := p.clusterView.voters()
 	walls := make([]time.Time, 0, len(voters)+1)

@@ -41,6 +41,8 @@ type neededFiles struct {
 // check returns a logstore.ErrLost if a needed file is lost, and otherwise nil. The receiver may be nil. If thorough is
 // false, the check is a quick one. A quick check must be cheap, because each commit waits for it. So it reads the files only
 // after the kernel has reported a change.
+//
+// Without a watch, each quick check reads the directories instead, which is slower.
 func (f *neededFiles) check(thorough bool) error {
 	if f == nil {
 		return nil
@@ -115,6 +117,10 @@ func (f *neededFiles) checkIdentity() error {
 // Each write to the log already makes a quick check, but the thorough check finds more. It finds truncated files. It also
 // covers the working files of the store of results and events. The quick check leaves those out, because the node's next
 // start discards them anyway.
+//
+// Only the thorough check notices that the data directory's path points somewhere else, because of a moved parent directory,
+// a symbolic link or a mount. The same applies if another machine deletes a file on a network file system. The node may
+// acknowledge writes until then.
 func (n *Node) watchFiles(ctx context.Context) {
 	for pause := checkFilesEvery; n.files != nil; {
 		if !ctxtime.Sleep(ctx, pause) {

@@ -22,6 +22,8 @@ const (
 //
 // Without the backoff, slow disks would prevent every election, because each candidate would give up before its votes arrive.
 //
+// A vote must still arrive within raftIOTimeout, so no election succeeds if each flush takes more than about 1.6 seconds.
+//
 // With pre-votes, the term rises only if a majority responds. So a partition without a majority does not lengthen the timeouts.
 type electionBackoff struct {
 	lastWriteNs atomic.Int64 // how long the latest write of a term or a vote took

@@ -17,6 +17,9 @@ import (
 
 // A listing reads the state in small parts, one at a time. maxListedParts is how many parts are read for one page, whether
 // of locks or of completed records. In the lock table, that many parts hold about 200,000 locks.
+//
+// A page covers at most about 2,000 scopes or principals. With a filter by time, status or takeover, it compares at most
+// 8,192 results.
 const maxListedParts = 64
 
 // ErrCursor means that a cursor is invalid, or out of date because another node leads or the state was replaced. The

@@ -16,6 +16,11 @@ import (
 // Deleted data stays in the Raft log, in the store's table files and in snapshots until later writes replace those files. On
 // a quiet cluster, that never happens. So when data is erased, a node waits for Config.ScrubAfter and then scrubs its files,
 // which means that it rewrites them without the erased data. A scrub covers all erasures that happened before it began.
+//
+// A restart does not postpone a scrub, and receiving a snapshot schedules one.
+//
+// The cost depends on how many tables contain deletions. If results expire continuously, a scrub rewrites all tables that
+// hold keys, but few of those that hold results.
 const (
 	// scrubPatience limits how long a scrub waits for a new log entry to be applied, or for old files to be removed.
 	scrubPatience = time.Minute

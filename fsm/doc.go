@@ -57,7 +57,7 @@
 //
 // Most entries take a bounded amount of work. Taking a snapshot captures only a list of the memory pages that hold the locks,
 // and a view of the rows. A few steps take longer as the state grows, such as [StartTerm], which visits every lock.
-// docs/internals/state.md lists all those steps.
+// docs/internals/design.md lists all those steps.
 //
 // # Concurrency
 //

@@ -28,6 +28,8 @@ const (
 // The wait does not count toward a call's timeout while the calls ahead of it succeed. So a burst of any size completes. But
 // if claims keep arriving faster than they are served, the old ones fail: see shedClaims.
 //
+// Renewals, releases and background retries never wait in the intake.
+//
 // Two rules protect the calls that the cluster would serve at once. A scope with only a few calls uses a small reserve of slots,
 // so it does not wait for other scopes. And a shed claim is still sent if its caller would run the work anyway: see
 // enterClaim.
@@ -63,6 +65,9 @@ func newIntake() *intake {
 // With FailOpen, that error would let the work run, although it may have run before. So the claim gets a last chance, which
 // means that it is sent after all. The exception is an outage: if the cluster has responded to no call since the claim
 // arrived, the claim fails without further delay.
+//
+// Last chances have their own line and slots, so that thousands of them cannot delay the saves. Their timeout counts from
+// the cluster's last response.
 func (in *intake) enterClaim(ctx context.Context, r *claimRequest, timeout time.Duration) (slot, error) {
 	arrived := time.Now()
 	outerScope, nested := ctx.Value(underLock{}).(string)

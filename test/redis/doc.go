@@ -2,6 +2,10 @@
 // against Redis. It is a module of its own, so that the product does not depend on these libraries. A library that is not
 // installed is skipped, with one line that says how to install it.
 //
+// Each library takes a lock, is rejected as a second holder, extends the lease if it can, and releases the lock. Then the
+// holder's process is stopped for longer than its lease. The next caller must receive the lock when the lease expires, and
+// the late release of the stopped holder must leave that lock alone.
+//
 //	go test . -run .                                  # all
 //	go test . -run Libraries/redlock -write-scripts   # prints the rows that the script table lacks
 //	go test . -run Failover -kills 100 -timeout 30m -v

@@ -43,6 +43,8 @@ var lockActions = [...]struct {
 	// resend says whether a node may send the operation again after a failed attempt. It is ResendSame or the default,
 	// ResendNever. A release or delete is never sent again, because the second attempt could remove the lock of the next
 	// holder, who may have the same value. The second attempt could also wrongly report that there was no lock.
+	//
+	// A write that shares a log entry with a release or a delete is not sent again either.
 	resend pipeline.Resend
 }{
 	LockAcquire:  {name: "acquire", resend: pipeline.ResendSame},

@@ -100,6 +100,8 @@ func (b *breaker) note(a attemptStart, out outcome, nowMs int64, cooldown time.D
 
 // noteUp records that an attempt found the destination working. An attempt that started before the pauses does not end them,
 // because it does not show that the destination works now.
+//
+// If an attempt starts during a pause, any response other than a 5xx or a 429 shows that the destination is up.
 func (b *breaker) noteUp(a attemptStart, out outcome) {
 	atMs := out.report.Attempt.StartedAtMs
 	if a.probe == firstProbe || out.event.Attempts > 0 {

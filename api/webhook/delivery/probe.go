@@ -14,6 +14,8 @@ const (
 	successorAfterMs = 20_000
 	// successorWithin is how soon after a failed probe the attempt for a successor must start. If an outage ends between
 	// these two attempts, the successor is delivered out of order.
+	//
+	// A Retry-After that is longer than this prevents the successor's attempt.
 	successorWithin = 6 * time.Second
 )
 

@@ -29,6 +29,8 @@ const (
 )
 
 // proxyFault says why the proxy opened no tunnel. Tenants see the text, so it contains nothing that the proxy has sent.
+//
+// The proxy's response does not come from the destination, so its 410 and its Retry-After are ignored.
 type proxyFault string
 
 func (f proxyFault) Error() string { return string(f) }

@@ -69,6 +69,8 @@ var _ stuckOutbox = (*cluster.Node)(nil)
 //
 // It reads each queue when the term begins, so a new leader finds what the old one knew. Afterwards, it reads a queue only if
 // one of its stuck events has changed. It reads a view of the rows, so no claim waits for it, however long the queue is.
+//
+// Nothing is stored for the warning events_stuck, which is why it has no webhook.
 type stuckWatch struct {
 	found sync.Map // the StuckEvents of each fsm.SourceID that has some
 }

@@ -16,6 +16,9 @@ const (
 )
 
 // markIfOverdue adds ErrOverdue to the error of an uncommitted write, if its caller has left after at least OverdueAfter.
+//
+// That time starts only after the upload and the signature check, so a slow sender cannot raise the warning
+// requests_failing.
 func markIfOverdue(ctx context.Context, err error, since time.Time) error {
 	if ctx.Err() == context.Canceled && time.Since(since) >= OverdueAfter {
 		return fmt.Errorf("%w: %w", err, ErrOverdue)

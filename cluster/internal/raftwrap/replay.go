@@ -17,6 +17,8 @@ import (
 // could have sent, and raft checks its term and its position in the log as usual.
 //
 // Raft takes each step for a sign of the leader. So the steps pause while the leader is silent, or no election could begin.
+// This node may win that election, because raft compares the candidates' logs and not what they have applied. The cluster
+// then waits for the rest of the replay.
 //
 // Only [Transport.Run] uses a replay.
 type replay struct {

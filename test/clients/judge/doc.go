@@ -18,6 +18,13 @@
 // Only calm time counts towards the time limits in the rules. Calm time is the time in which no fault, slow cluster or stalled
 // machine was seen.
 //
+// The checks excuse what no client can prevent: a pause between its check and the work, and a charge that outlives its
+// lease. If the lookup checks the time, that charge is excused only if the work began when the cluster was told.
+//
+// The checker also requires progress. After the last fault, the customer of each unpaid order keeps trying, and must get a
+// receipt within the lease, the search lag and ten seconds. Some customers of the lookup recipe never retry, so a periodic
+// job must book their payments. A run also fails if one of its faults did not happen.
+//
 // # Workers
 //
 // The subjects run inside the programs in the directory workers, which have two modes. With the argument "once", a worker reads

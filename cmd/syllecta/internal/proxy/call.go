@@ -45,6 +45,9 @@ func (p *Proxy) dial(timeout time.Duration) (net.Conn, error) {
 // would be ambiguous: the service may have closed the idle connection just before the request arrived, or it may have died
 // while it handled the request.
 //
+// On Linux, a closed connection holds its local port for a minute. The default range has 28,232 ports, so the proxy can open
+// about 470 connections per second to a service on another host.
+//
 // call does not use http.Transport, which can send a request twice, may drop a response that arrives during the upload, and
 // keeps two more goroutines for each request. Also, when it must not reuse connections, http.Transport sends "Connection:
 // close". The web server Jetty then marks the end of its response only by closing the connection, without chunked encoding.

@@ -58,6 +58,8 @@ func (d download) Read(into []byte) (int, error) {
 //
 // If it gets no complete response, forward panics with http.ErrAbortHandler. The middleware then neither saves a result nor
 // releases the lock, whatever its options are, and ServeHTTP responds to the caller.
+//
+// The proxy closes the caller's connection if a stream is interrupted, and after a response that began during the upload.
 func (p *Proxy) forward(w http.ResponseWriter, r *http.Request) {
 	x := r.Context().Value(exchangeKey{}).(*exchange)
 	lock := idempotency.LockFrom(r.Context())
