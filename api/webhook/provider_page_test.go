@@ -53,7 +53,7 @@ To receive webhooks from a provider:
 3. Enter the URL that the command prints in the provider's webhook settings.
 
 Stripe does not guarantee the order of its events, so your handler should fetch the current object. To preserve the order in which they
-arrive, see [Order Stripe's events](sources.md#order-stripes-events).
+arrive, see [Order Stripe's events](retries-and-ordering.md#order-stripes-events).
 
 ## Supported providers
 
@@ -201,7 +201,7 @@ If your service can handle both versions, one source is enough. Otherwise, creat
 3. Wait until the old source has delivered all events from before you added the new endpoint. Then deploy the version of your service that handles the
    new API version, configured with the new source's signing secret.
 4. Run ` + "`syllecta source enable stripe/new --tenant shop`" + `. Your service receives the held events, and skips those that it has already handled.
-5. Delete the old endpoint at Stripe. Then [ignore](sources.md#replay-or-ignore-events) the old source's queued events, because the new source
+5. Delete the old endpoint at Stripe. Then [ignore](duplicates-and-replay.md#ignore-events) the old source's queued events, because the new source
    has already delivered them.
 
 If a single source has already dropped events, set up the second source, and have Stripe resend those events to the new endpoint.
@@ -252,7 +252,7 @@ func providersPage(t *testing.T) string {
 	}
 	return pageHead + secrets.String() + pageDetails + details.String() + pageGaps + fineTypesSection() + resigningSection() +
 		"\n## Known limitations\n\n" +
-		"Some providers do not sign the whole request, and a few have other limitations that affect your service:\n\n" + gaps.String() + retriesSection(t) + limitsPage()
+		"Some providers do not sign the whole request, and a few have other limitations that affect your service:\n\n" + gaps.String() + retriesSection(t) + limitsPage
 }
 
 // resigningSection lists for which providers deliveries can be re-signed, with the headers that re-signing writes.

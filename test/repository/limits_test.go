@@ -1,6 +1,7 @@
 package repository
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -28,11 +29,18 @@ func TestLimitsPage(t *testing.T) {
 			return format(value), err
 		}
 	}
+	// burst returns the size of a token bucket, which holds the tokens of one window.
+	burst := func(perSecond, windowSeconds string) (string, error) {
+		rate, rateErr := code.value(perSecond)
+		window, windowErr := code.value(windowSeconds)
+		return formatCount(rate * window), errors.Join(rateErr, windowErr)
+	}
 	functions := template.FuncMap{
 		"count":       constantAs(formatCount),
 		"size":        constantAs(formatSize),
 		"duration":    constantAs(func(ns int64) string { return formatDuration(time.Duration(ns)) }),
 		"ms":          constantAs(func(ms int64) string { return formatDuration(time.Duration(ms) * time.Millisecond) }),
+		"burst":       burst,
 		"retryDelays": retryDelays,
 	}
 	source, err := template.New("limits.md.tmpl").Funcs(functions).ParseFiles("testdata/limits.md.tmpl")
