@@ -19,7 +19,7 @@ import (
 )
 
 // TestExamples follows the README of each program in docs/examples as a reader does, in a copy of its directory, against syllecta dev.
-// The checkouts share checkout.md, which has a section for each language.
+// The checkouts share checkout.md, which has a section for each language and one walkthrough.
 //
 //   - Each bash block runs in a shell of its own. It must succeed, or fail if it has --crash.
 //   - A text block directly after it is all that it prints.
@@ -71,15 +71,32 @@ func TestExamples(t *testing.T) {
 }
 
 // checkoutSections returns the sections "Run it in …" of checkout.md, by the directory in which their commands run.
+// Each is followed by the walkthrough, which all languages share.
 func checkoutSections(t *testing.T, root string) map[string]string {
 	sections := map[string]string{}
+	var walkthrough string
 	for section := range strings.SplitSeq(string(assert.MustGet(os.ReadFile(root+"/docs/examples/checkout.md"))), "\n## ") {
 		heading, _, _ := strings.Cut(section, "\n")
 		if language, ok := strings.CutPrefix(heading, "Run it in "); ok {
 			sections["checkout-"+strings.ToLower(language)] = section
+		} else if heading == "Pay for an order" {
+			walkthrough = section
 		} else if len(mdtest.Scan(section, "bash", "text")) > 0 {
 			t.Errorf("no test runs the commands under %q in checkout.md", heading)
 		}
+	}
+	for name, section := range sections {
+		definition := regexp.MustCompile(`(?m)^checkout\(\) .*\n`).FindString(section)
+		if definition == "" {
+			t.Fatalf("checkout.md does not define the command checkout for %s", name)
+		}
+		steps := strings.ReplaceAll(walkthrough, "```bash\n", "```bash\n"+definition) // each block has its own shell
+		steps = strings.ReplaceAll(steps, "order-", name+"-order-")                   // the languages share one cluster
+		if name == "checkout-go" {
+			const crash = "crashing before the receipt is saved\n"
+			steps = strings.ReplaceAll(steps, crash, crash+"exit status 1\n") // printed by go run
+		}
+		sections[name] = section + "\n" + steps
 	}
 	return sections
 }
