@@ -27,6 +27,7 @@ func TestREADMEInEachShell(t *testing.T) {
 			testcluster.Need(t, shell, "curl")
 			readme := mdtest.Read(t, "README.md")
 			l := startLessonIn(t, shell)
+			assert.Contains(t, "dev's failover, which is slower than the README's", l.dev, "longer timeouts than a server")
 			l.follow(readme.Before("Idempotency keys"))
 
 			bin := t.TempDir()

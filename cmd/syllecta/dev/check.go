@@ -141,8 +141,8 @@ func (d *cluster) checkFailover(ctx context.Context, apiKey string, saved record
 	if err := findRecord(ctx, c, saved); err != nil {
 		return failoverCheck{}, fmt.Errorf("after killing the leader %s: %w", victim.name, err)
 	}
-	d.checked("killed the leader %s → %s is the new leader; claims succeeded again after %s, and the saved record is intact",
-		victim.name, leader.name, shortTime(gap))
+	d.checked("killed the leader %s → %s is the new leader; claims succeeded again after %s, and the saved record is intact%s",
+		victim.name, leader.name, shortTime(gap), timeoutsRemark(d.options.RaftMultiplier))
 
 	restarted := time.Now()
 	if err := d.relaunch(ctx, victim); err != nil {
@@ -206,4 +206,12 @@ func (d *cluster) relaunch(ctx context.Context, n *node) error {
 		return err
 	}
 	return d.awaitReady(ctx, n)
+}
+
+// timeoutsRemark explains why the failover took longer than it would with a server's default settings.
+func timeoutsRemark(raftMultiplier int) string {
+	if raftMultiplier == 1 {
+		return ""
+	}
+	return " (dev uses longer timeouts than a server)"
 }
