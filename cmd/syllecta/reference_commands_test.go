@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -27,11 +28,11 @@ func commandsPage(t *testing.T) string {
 	root := newRoot(&cli.Terminal{Env: func(string) string { return "" }})
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultVersionFlag()
-	p := commandWriter{t: t, uses: map[string]int{}}
+	p := commandWriter{t: t, uses: map[string]int{}, describedAt: map[string]*cobra.Command{}}
 	commands := commandsFrom(root)
 	var common []string
 	for _, cmd := range commands {
-		for _, f := range visibleFlags(cmd.LocalFlags()) {
+		for _, f := range listedFlags(cmd) {
 			row := p.flagRow(f)
 			if p.uses[row]++; p.uses[row] == commonFlagUses {
 				common = append(common, row)
@@ -49,12 +50,16 @@ func commandsPage(t *testing.T) string {
 // commonFlagUses is the number of commands from which a flag is described only once, so that a search does not find all of them.
 const commonFlagUses = 8
 
+// groupSize is the number of flags that a command must share with an earlier one to link to it instead of repeating them.
+const groupSize = 3
+
 var flagsHead = tableHead("Flag", "Description")
 
 type commandWriter struct {
 	strings.Builder
-	t    *testing.T
-	uses map[string]int // by the flag's row
+	t           *testing.T
+	uses        map[string]int            // by the flag's row
+	describedAt map[string]*cobra.Command // the first command whose table has the row
 }
 
 func (p *commandWriter) command(cmd *cobra.Command) {
@@ -76,20 +81,30 @@ func (p *commandWriter) command(cmd *cobra.Command) {
 			fmt.Fprintf(p, "\n```sh\n%s\n```\n", indent.ReplaceAllString(block, ""))
 		}
 	}
+	p.flags(cmd)
+}
+
+func (p *commandWriter) flags(cmd *cobra.Command) {
+	groups := p.sharedGroups(cmd)
 	var rows, common, ofNode []string
-	for _, f := range slices.Concat(visibleFlags(cmd.LocalFlags()), visibleFlags(cmd.InheritedFlags())) {
+	for _, f := range listedFlags(cmd) {
 		switch row := p.flagRow(f); {
-		case cmd.HasSubCommands() && cmd.HasParent(): // each subcommand lists the flags of its group
 		case settings.IsFlag(f):
 			ofNode = append(ofNode, fmt.Sprintf("[`--%s`](settings.md#%[1]s)", f.Name))
 		case p.uses[row] >= commonFlagUses:
 			common = append(common, "`--"+f.Name+"`")
-		default:
+		case groups[p.describedAt[row]] == nil:
 			rows = append(rows, row)
+			p.describedAt[row] = cmp.Or(p.describedAt[row], cmd)
 		}
 	}
 	if rows != nil {
 		p.WriteString(flagsHead + strings.Join(rows, ""))
+	}
+	for _, earlier := range commandsFrom(cmd.Root()) {
+		if names := groups[earlier]; names != nil {
+			fmt.Fprintf(p, "\nFlags shared with [`%s`](#%s): %s.\n", earlier.CommandPath(), commandAnchor(earlier), strings.Join(names, ", "))
+		}
 	}
 	if common != nil {
 		fmt.Fprintf(p, "\n[Common flags](#common-flags): %s.\n", strings.Join(common, ", "))
@@ -97,6 +112,18 @@ func (p *commandWriter) command(cmd *cobra.Command) {
 	if ofNode != nil {
 		fmt.Fprintf(p, "\nNode settings:\n%s.\n", strings.Join(ofNode, ",\n"))
 	}
+}
+
+// sharedGroups returns the names of cmd's flags by the earlier command that describes them.
+func (p *commandWriter) sharedGroups(cmd *cobra.Command) map[*cobra.Command][]string {
+	groups := map[*cobra.Command][]string{}
+	for _, f := range listedFlags(cmd) {
+		if earlier := p.describedAt[p.flagRow(f)]; earlier != nil {
+			groups[earlier] = append(groups[earlier], "`--"+f.Name+"`")
+		}
+	}
+	maps.DeleteFunc(groups, func(_ *cobra.Command, names []string) bool { return len(names) < groupSize })
+	return groups
 }
 
 func (p *commandWriter) flagRow(f *pflag.Flag) string {
@@ -135,7 +162,11 @@ func description(text string) string {
 }
 
 func commandLink(cmd *cobra.Command) string {
-	return fmt.Sprintf("[`%s`](#%s)", cmd.Name(), strings.ReplaceAll(cmd.CommandPath(), " ", "-"))
+	return fmt.Sprintf("[`%s`](#%s)", cmd.Name(), commandAnchor(cmd))
+}
+
+func commandAnchor(cmd *cobra.Command) string {
+	return strings.ReplaceAll(cmd.CommandPath(), " ", "-")
 }
 
 func subcommands(cmd *cobra.Command) []*cobra.Command {
@@ -149,6 +180,14 @@ func commandsFrom(cmd *cobra.Command) []*cobra.Command {
 		all = append(all, commandsFrom(sub)...)
 	}
 	return all
+}
+
+// listedFlags returns the flags in a command's section. A group such as "source" has none, because its subcommands list them.
+func listedFlags(cmd *cobra.Command) []*pflag.Flag {
+	if cmd.HasSubCommands() && cmd.HasParent() {
+		return nil
+	}
+	return slices.Concat(visibleFlags(cmd.LocalFlags()), visibleFlags(cmd.InheritedFlags()))
 }
 
 func visibleFlags(set *pflag.FlagSet) (flags []*pflag.Flag) {

@@ -41,7 +41,7 @@ var metricSections = []struct{ heading, pattern, note string }{
 			"leases and TTLs use."},
 	{"Disk, memory and CPU metrics", "disk_|store_|memory_|process_|scrub_|snapshot_", ""},
 	{"Backup metrics", "backup", "A node exports these metrics only if [scheduled backups](../tasks/backup.md) are enabled on it."},
-	{"Proxy metrics", "proxy_", "[`syllecta proxy`](../idempotency/proxy.md#metrics) serves these metrics at its `--metrics-listen` address. Nodes do not export them."},
+	{"Proxy metrics", "proxy_", "[`syllecta proxy`](idempotency.md#metrics-of-the-proxy) serves these metrics at its `--metrics-listen` address. Nodes do not export them."},
 	{"Warning metrics", "warning", "The [alerts](operating-details.md#warnings-as-metrics) are based on these metrics."},
 	{"Cluster health metrics", "",
 		"The *cluster's date* is the time of day that the cluster takes from a majority of the voters' clocks. See\n" +

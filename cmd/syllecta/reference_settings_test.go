@@ -17,8 +17,8 @@ const settingsIntro = `# Reference of node settings
 This page lists every configuration setting of a node. To change a setting for the whole cluster, add its TOML key under ` + "`[settings]`" + ` in
 ` + "`cluster.toml`" + `, and [run ` + "`syllecta cluster up`" + `](../tasks/configure.md#apply-a-change).
 
-If you configure a node directly, you can specify each setting as a flag, an environment variable or a key in the node's TOML file.
-Flags override environment variables, which override the file.
+If you configure a node directly, you can specify each setting as a flag, a key in the node's TOML file or an environment variable.
+Each entry below begins with these three names. Flags override environment variables, which override the file.
 See the [configuration guide](../tasks/configure.md#configure-a-node-directly) for the location of the file,
 [the formats of durations and sizes](operating-details.md#value-formats), and
 [the defaults that differ under systemd](../tasks/configure.md#the-systemd-service).
@@ -52,16 +52,16 @@ func settingsPage(t *testing.T) string {
 			subject = next
 			fmt.Fprintf(&b, "\n## %s\n", subject)
 		}
-		fmt.Fprintf(&b, "\n### %s\n\n%s\n%s\n", f.Name, sentence(meaning), sentence("allowed values: "+allowed))
+		tomlKey := strings.ReplaceAll(f.Name, "-", "_")
+		fmt.Fprintf(&b, "\n### %s\n\n`--%[1]s`, `%s`, %s\n", f.Name, tomlKey, markdown(variables))
+		fmt.Fprintf(&b, "\n%s\n%s\n", sentence(meaning), sentence("allowed values: "+allowed))
+		if def != "none" {
+			fmt.Fprintf(&b, "Default: `%s`.\n", def)
+		}
 		if mustBeEqual {
 			equal = append(equal, fmt.Sprintf("[`%s`](#%[1]s)", f.Name))
 			b.WriteString("**This setting must be equal on all nodes.**\n")
 		}
-		if def != "none" {
-			def = "`" + def + "`"
-		}
-		b.WriteString(tableHead("Flag", "TOML key", "Environment variable", "Default"))
-		b.WriteString(tableRow("`--"+f.Name+"`", "`"+strings.ReplaceAll(f.Name, "-", "_")+"`", markdown(variables), def))
 	})
 	return settingsIntro + strings.Join(equal, ",\n") + ".\n" + b.String()
 }

@@ -121,27 +121,40 @@ func (m *Markdown) object(b *strings.Builder, name string) {
 // table writes a table of fields, and then describes the objects in those fields. If an earlier table has many of the same
 // rows, the output refers to the earlier table instead of repeating those rows.
 func (m *Markdown) table(b *strings.Builder, place string, fields []apiField) {
-	earlier, shared := m.mostSimilarTable(fields)
+	references, remaining := m.referToEarlierTables(fields)
 	own := table{link: place}
-	for _, f := range fields {
-		if !slices.Contains(shared, f.Name) {
-			own.rows = append(own.rows, m.row(f))
-		}
+	for _, f := range remaining {
+		own.rows = append(own.rows, m.row(f))
 	}
 	m.tables = append(m.tables, own)
 	if own.rows != nil {
 		b.WriteString("\n| Field | Type | Description |\n|---|---|---|\n" + strings.Join(own.rows, ""))
 	}
-	if shared != nil {
-		fmt.Fprintf(b, "\nThe following fields are the same as in %s: `%s`.\n", earlier.link, strings.Join(shared, "`, `"))
-	}
+	b.WriteString(references)
 	for _, f := range fields {
 		m.newObjects(b, f.schema)
 	}
 }
 
+// referToEarlierTables returns a sentence for each earlier table that describes a group of the fields, and the other fields.
+func (m *Markdown) referToEarlierTables(fields []apiField) (references string, remaining []apiField) {
+	var b strings.Builder
+	remaining = slices.Clone(fields)
+	for {
+		earlier, shared := m.mostSimilarTable(remaining)
+		if shared == nil {
+			return b.String(), remaining
+		}
+		fmt.Fprintf(&b, "\nThe following fields are the same as in %s: `%s`.\n", earlier.link, strings.Join(shared, "`, `"))
+		remaining = slices.DeleteFunc(remaining, func(f apiField) bool { return slices.Contains(shared, f.Name) })
+	}
+}
+
+// groupSize is the smallest number of repeated rows that a link replaces. Fewer rows are easier to read in place.
+const groupSize = 3
+
 // mostSimilarTable finds the earlier table that already has identical rows for the largest number of the given fields. It
-// returns that table, and the names of those fields in `shared`. `shared` is nil if no table has at least manyFields such
+// returns that table, and the names of those fields in `shared`. `shared` is nil if no table has at least groupSize such
 // rows.
 func (m *Markdown) mostSimilarTable(fields []apiField) (best table, shared []string) {
 	for _, earlier := range m.tables {
@@ -151,13 +164,14 @@ func (m *Markdown) mostSimilarTable(fields []apiField) (best table, shared []str
 				names = append(names, f.Name)
 			}
 		}
-		if len(names) >= manyFields && len(names) > len(shared) {
+		if len(names) >= groupSize && len(names) > len(shared) {
 			best = earlier
 			shared = names
 		}
 	}
 	return best, shared
 }
+
 func (m *Markdown) row(f apiField) string {
 	mark := "?"
 	if f.Required {
