@@ -83,6 +83,7 @@ nav:
       - Connect another sender: webhooks/other-senders.md
       - Receiving webhooks: webhooks/receiving.md
       - Local development: webhooks/local-development.md
+      - Deliver to a service behind a firewall: webhooks/behind-a-firewall.md
       - Retries and ordering: webhooks/retries-and-ordering.md
       - Routing: webhooks/routing.md
       - Duplicates and replay: webhooks/duplicates-and-replay.md
@@ -129,9 +130,11 @@ nav:
       - Replace a failed node: emergencies/replace-node.md
       - A cloned machine: emergencies/cloned-machine.md
       - Majority lost: emergencies/majority-lost.md
+      - Majority lost on Kubernetes: emergencies/majority-lost-kubernetes.md
       - Certificates expired: emergencies/certificates-expired.md
       - Two clusters: emergencies/two-clusters.md
       - All nodes lost: emergencies/all-nodes-lost.md
+      - Roll back to volume snapshots: emergencies/volume-snapshots.md
       - A cluster started empty: emergencies/started-empty.md
       - Disk full or hung: emergencies/disk-full.md
       - Out of memory: emergencies/memory-full.md
@@ -165,11 +168,8 @@ nav:
       - Architecture: ARCHITECTURE.md
       - Map of the code: internals/packages.md
       - Glossary: internals/glossary.md
-      - How a node keeps its state: internals/state.md
+      - Design notes: internals/design.md
       - Client internals: internals/clients.md
-      - Webhook internals: internals/webhooks.md
-      - Deletions, scrubs and backups: internals/storage.md
-      - How a node protects itself: internals/failures.md
       - Testing: internals/testing.md
       - Benchmarks: BENCHMARKS.md
   - All pages: CONTENTS.md
