@@ -185,7 +185,11 @@ func receiveWebhooks(s *site) {
 // routeAndReplay runs the examples of the other webhook guides. They name various providers, which all become the one source.
 func routeAndReplay(s *site, service string) {
 	s.t.Helper()
-	own := strings.NewReplacer(" stripe ", " generic ", " mailgun ", " generic ", " shopify ", " generic ", "https://billing.example", service)
+	own := strings.NewReplacer(
+		" stripe ", " generic ", " mailgun ", " generic ", " shopify ", " generic ",
+		"https://billing.example", service,
+		"evt_0000000000010ffr109t8ppfas", firstOf(s, `evt_\w+`, s.sh("node1", "syllecta events list --tenant shop")),
+	)
 	for _, page := range []mdtest.Page{
 		mdtest.Read(s.t, "docs/webhooks/receiving.md").Section("Custom headers"),
 		mdtest.Read(s.t, "docs/webhooks/routing.md"),
