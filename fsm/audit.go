@@ -8,6 +8,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/syllecta/syllecta/snapshot"
@@ -162,6 +163,262 @@ func (m *Machine) tenantOf(c auditedCommand, r *Result) string {
 	return ""
 }
 
+// ChainHash returns the hash that the entry must have if `previous` is the hash of the entry before it. For the first entry,
+// `previous` is all zeros. Callers use ChainHash to verify exported entries. If a field of the entry is out of bounds,
+// ChainHash returns an error that wraps ErrMalformed.
+//
+// The early release 581cd29 hashed entries in another format. If e.Hash is correct in that format, ChainHash returns e.Hash.
+func (e *AuditEntry) ChainHash(previous [32]byte) (hash [32]byte, err error) {
+	b := appendAuditEntry(nil, e)
+	whole := append(b[:len(b):len(b)], e.Hash[:]...)
+	if _, err := decodeAuditEntry(whole); err != nil {
+		return hash, err
+	}
+	return e.hashOf(previous, b), nil
+}
+
+// hashOf returns the hash that the entry must have. b is the encoded entry.
+//
+// The early release 581cd29 hashed entries without the field Tenant. If e.Hash is correct in that old format, hashOf returns
+// it. This does not apply to an entry that names a tenant, because the old hash would not protect that field.
+func (e *AuditEntry) hashOf(previous [32]byte, b []byte) [32]byte {
+	hash := chainHash(previous, b)
+	if hash == e.Hash || e.Tenant != "" {
+		return hash
+	}
+
+	// Find the position of Tenant by skipping the fields before it. Tenant is empty, so it consists only of its length byte.
+	// Leaving out that byte gives the old format.
+	d := decoder{b: b}
+	d.uvarint("sequence number")
+	d.uvarint("index")
+	d.uvarint("instant")
+	d.actor()
+	tenantAt := len(b) - len(d.b)
+	if chainHash(previous, append(b[:tenantAt:tenantAt], b[tenantAt+1:]...)) == e.Hash {
+		return e.Hash
+	}
+	return hash
+}
+
+// Audited wraps a command together with the actor who requested it, for the audit log. Applying it gives the Result of the
+// inner command. A command that changes a record is audited only if an admin, or a person in the Backoffice, requests it.
+type Audited struct {
+	By      Actor
+	Command Command // must have the flag byActor in the table `commands`
+}
+
+// Bare returns the inner command if cmd is an Audited. Otherwise it returns cmd.
+func Bare(cmd Command) Command {
+	if a, ok := cmd.(Audited); ok {
+		return a.Command
+	}
+	return cmd
+}
+
+func (Audited) commandType() CommandType { return TypeAudited }
+
+func (c Audited) appendPayload(b []byte) []byte {
+	b = appendActor(b, c.By)
+	if c.Command == nil || !commands[c.Command.commandType()].byActor {
+		// This inner command is not allowed, so leave it out. The payload then cannot be decoded, and Validate refuses it.
+		return b
+	}
+	b = append(b, byte(c.Command.commandType()), byte(versionOf(c.Command)))
+	return c.Command.appendPayload(b)
+}
+
+// decodeAudited decodes the actor and the inner command, which has no frame or checksum of its own.
+func decodeAudited(d *decoder) Command {
+	c := Audited{By: d.actor()}
+	head := d.take(2, "audited command")
+	if len(head) != 2 {
+		return c
+	}
+	row, err := rowOf(head)
+	if err == nil && !row.byActor {
+		err = fmt.Errorf("%w: audited command type %d", ErrUnsupported, head[0])
+	}
+	if err != nil {
+		d.err = err
+		return c
+	}
+	d.version = uint16(head[1])
+	c.Command = row.decode(d)
+	return c
+}
+
+// TenantRole is the role of a tenant's own API keys.
+const TenantRole = "tenant"
+
+// MaxOwnAuditBytesPerDay limits how many bytes a tenant's own API keys may add to the audit log on a UTC day. The day's last
+// entry may exceed the limit. A limit is needed because entries are never removed, and every node keeps them in memory.
+//
+// Commands that replay or ignore events are already refused when half of the limit is used. So a program that sends many
+// such commands cannot block changes to API keys and sources.
+const MaxOwnAuditBytesPerDay = 512 << 10
+
+// mayAudit reports whether a command may add to the audit log. If it may not, r is the command's result.
+func (m *Machine) mayAudit(by Actor, c Command) (r Result, ok bool) {
+	tenant, limit := m.ownAudit(by, c)
+	if tenant == 0 {
+		return Result{}, true
+	}
+	day := DayOf(m.wallMs())
+	if u := m.usage.of(tenant); u.auditDay != day || u.auditBytes < limit {
+		return Result{}, true
+	}
+	return Result{Outcome: AuditBytesExceeded, Limit: limit, ResetAtMs: (day + 1).StartMs()}, false
+}
+
+// countAudited counts the bytes of an audit entry that a tenant's own key caused.
+func (m *Machine) countAudited(by Actor, c Command, bytes int) {
+	tenant, _ := m.ownAudit(by, c)
+	if tenant == 0 {
+		return
+	}
+	u := m.usage.of(tenant)
+	if day := DayOf(m.wallMs()); u.auditDay != day {
+		u.auditDay = day
+		u.auditBytes = 0
+	}
+	u.auditBytes += int64(bytes)
+}
+
+// ownAudit returns the tenant whose own API key requested a command. It also returns the daily limit of audit bytes that
+// applies when such a key sends this command. The tenant is 0 if no limit applies, as for an administrator.
+func (m *Machine) ownAudit(by Actor, c Command) (tenant TenantID, limitBytes int64) {
+	switch own := c.(type) {
+	case tenantCommand:
+		tenant, limitBytes = own.ownAudit()
+	case recordCommand:
+		if m.directory.HasLevel(Level5) {
+			tenant = own.record().Tenant
+			limitBytes = MaxOwnAuditBytesPerDay
+		}
+	}
+	if by.Role != TenantRole || m.directory.Tenant(tenant) == nil || m.isAuditedHourly(c) {
+		return 0, 0
+	}
+	return tenant, limitBytes
+}
+
+// Developers start listeners and send tests all day, and a crash loop does so every second. From Level10 on, these commands do
+// not count against MaxOwnAuditBytesPerDay, and are never rejected because of it. Instead, the audit log takes at most one entry for
+// each actor, source, action and hour.
+
+// isAuditedHourly reports whether a command gets at most one audit entry per hour.
+func (m *Machine) isAuditedHourly(cmd Command) bool {
+	if !m.directory.HasLevel(Level10) {
+		return false
+	}
+	switch c := cmd.(type) {
+	case PutSource:
+		return c.IfRevision == 0 && c.Source.Temporary()
+	case AuditTest:
+		return true
+	default:
+		return false
+	}
+}
+
+// hourlyEntries indexes the entries about listeners and tests that belong to the same hour as the last such entry. It depends only on
+// the audit log's entries, so a node that has loaded a snapshot builds the same index as a node that has applied the commands.
+type hourlyEntries struct {
+	hour int64
+	seen map[hourlyKey]bool
+}
+
+type hourlyKey struct{ actor, source, action string }
+
+// hourlyKeyOf returns the key of an entry about a new temporary destination or a test. For other entries, ok is false.
+func hourlyKeyOf(e *AuditEntry) (key hourlyKey, ok bool) {
+	isListener := e.Action == actionCreateDestination && strings.HasPrefix(e.valueAfter("destination"), TemporaryPrefix)
+	if !isListener && e.Action != actionTestDestination {
+		return hourlyKey{}, false
+	}
+	return hourlyKey{e.By.Name, e.valueAfter("source"), e.Action}, true
+}
+
+// add must be called for each entry of the audit log, in order.
+func (h *hourlyEntries) add(e *AuditEntry) {
+	key, ok := hourlyKeyOf(e)
+	if !ok {
+		return
+	}
+	if hour := e.AtMs / hourMs; h.seen == nil || hour != h.hour {
+		*h = hourlyEntries{hour, make(map[hourlyKey]bool)}
+	}
+	h.seen[key] = true
+}
+
+// has reports whether the audit log has an entry like e in the same hour.
+func (h *hourlyEntries) has(e *AuditEntry) bool {
+	key, ok := hourlyKeyOf(e)
+	return ok && e.AtMs/hourMs == h.hour && h.seen[key]
+}
+
+// valueAfter returns the new value of a field that the entry lists, or "".
+func (e *AuditEntry) valueAfter(field string) string {
+	for _, c := range e.Changes {
+		if c.Member == field {
+			return c.After
+		}
+	}
+	return ""
+}
+
+// subject describes what a command of the control plane changed.
+type subject struct {
+	action, target string
+	changes        []AuditChange
+}
+
+// field is a named value as text.
+type field struct{ name, value string }
+
+// compare returns the fields whose values differ before and after a change. `before` is nil if the change created the
+// object, and `after` is nil if it deleted the object. Otherwise both lists must have the same fields in the same order.
+func compare(before, after []field) (changes []AuditChange) {
+	if before == nil {
+		before = make([]field, len(after))
+	}
+	if after == nil {
+		after = make([]field, len(before))
+	}
+	for i, was := range before {
+		if is := after[i]; was.value != is.value {
+			name := max(was.name, is.name) // one name is "" if its list was nil
+			changes = append(changes, AuditChange{name, was.value, is.value})
+		}
+	}
+	return changes
+}
+
+// sealedText identifies a ciphertext by a part of its hash.
+func sealedText[T string | []byte](sealed T) string {
+	if len(sealed) == 0 {
+		return ""
+	}
+	sum := sha256.Sum256([]byte(sealed))
+	return "sha256:" + strconv.FormatUint(binary.BigEndian.Uint64(sum[:8]), 16)
+}
+
+// shortText returns a value, or a part of its hash if it is too long for an entry.
+func shortText(s string) string {
+	if len(s) <= maxAuditValueBytes {
+		return s
+	}
+	return sealedText(s)
+}
+
+func instantText(ms int64) string {
+	if ms == 0 {
+		return ""
+	}
+	return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z")
+}
+
 // appendAuditEntry encodes an entry without its hash.
 func appendAuditEntry(b []byte, e *AuditEntry) []byte {
 	b = binary.AppendUvarint(b, e.Seq)
@@ -220,150 +477,6 @@ func (d *decoder) actor() Actor {
 		RequestID: d.string(0, MaxNameBytes, "request id"),
 		Address:   d.string(0, MaxNameBytes, "address"),
 	}
-}
-
-// ChainHash returns the hash that the entry must have if `previous` is the hash of the entry before it. For the first entry,
-// `previous` is all zeros. Callers use ChainHash to verify exported entries. If a field of the entry is out of bounds,
-// ChainHash returns an error that wraps ErrMalformed.
-//
-// The early release 581cd29 hashed entries in another format. If e.Hash is correct in that format, ChainHash returns e.Hash.
-func (e *AuditEntry) ChainHash(previous [32]byte) (hash [32]byte, err error) {
-	b := appendAuditEntry(nil, e)
-	whole := append(b[:len(b):len(b)], e.Hash[:]...)
-	if _, err := decodeAuditEntry(whole); err != nil {
-		return hash, err
-	}
-	return e.hashOf(previous, b), nil
-}
-
-// hashOf returns the hash that the entry must have. b is the encoded entry.
-//
-// The early release 581cd29 hashed entries without the field Tenant. If e.Hash is correct in that old format, hashOf returns
-// it. This does not apply to an entry that names a tenant, because the old hash would not protect that field.
-func (e *AuditEntry) hashOf(previous [32]byte, b []byte) [32]byte {
-	hash := chainHash(previous, b)
-	if hash == e.Hash || e.Tenant != "" {
-		return hash
-	}
-
-	// Find the position of Tenant by skipping the fields before it. Tenant is empty, so it consists only of its length byte.
-	// Leaving out that byte gives the old format.
-	d := decoder{b: b}
-	d.uvarint("sequence number")
-	d.uvarint("index")
-	d.uvarint("instant")
-	d.actor()
-	tenantAt := len(b) - len(d.b)
-	if chainHash(previous, append(b[:tenantAt:tenantAt], b[tenantAt+1:]...)) == e.Hash {
-		return e.Hash
-	}
-	return hash
-}
-
-// TenantRole is the role of a tenant's own API keys.
-const TenantRole = "tenant"
-
-// MaxOwnAuditBytesPerDay limits how many bytes a tenant's own API keys may add to the audit log on a UTC day. The day's last
-// entry may exceed the limit. A limit is needed because entries are never removed, and every node keeps them in memory.
-//
-// Commands that replay or ignore events are already refused when half of the limit is used. So a program that sends many
-// such commands cannot block changes to API keys and sources.
-const MaxOwnAuditBytesPerDay = 512 << 10
-
-// mayAudit reports whether a command may add to the audit log. If it may not, r is the command's result.
-func (m *Machine) mayAudit(by Actor, c Command) (r Result, ok bool) {
-	tenant, limit := m.ownAudit(by, c)
-	if tenant == 0 {
-		return Result{}, true
-	}
-	day := DayOf(m.wallMs())
-	if u := m.usage.of(tenant); u.auditDay != day || u.auditBytes < limit {
-		return Result{}, true
-	}
-	return Result{Outcome: AuditBytesExceeded, Limit: limit, ResetAtMs: (day + 1).StartMs()}, false
-}
-
-// countAudited counts the bytes of an audit entry that a tenant's own key caused.
-func (m *Machine) countAudited(by Actor, c Command, bytes int) {
-	tenant, _ := m.ownAudit(by, c)
-	if tenant == 0 {
-		return
-	}
-	u := m.usage.of(tenant)
-	if day := DayOf(m.wallMs()); u.auditDay != day {
-		u.auditDay = day
-		u.auditBytes = 0
-	}
-	u.auditBytes += int64(bytes)
-}
-
-// ownAudit returns the tenant whose own API key requested a command. It also returns the daily limit of audit bytes that
-// applies when such a key sends this command. The tenant is 0 if no limit applies, as for an administrator.
-func (m *Machine) ownAudit(by Actor, c Command) (tenant TenantID, limitBytes int64) {
-	switch own := c.(type) {
-	case tenantCommand:
-		tenant, limitBytes = own.ownAudit()
-	case recordCommand:
-		if m.directory.HasLevel(Level5) {
-			tenant = own.record().Tenant
-			limitBytes = MaxOwnAuditBytesPerDay
-		}
-	}
-	if by.Role != TenantRole || m.directory.Tenant(tenant) == nil || m.isAuditedHourly(c) {
-		return 0, 0
-	}
-	return tenant, limitBytes
-}
-
-// subject describes what a command of the control plane changed.
-type subject struct {
-	action, target string
-	changes        []AuditChange
-}
-
-// field is a named value as text.
-type field struct{ name, value string }
-
-// compare returns the fields whose values differ before and after a change. `before` is nil if the change created the
-// object, and `after` is nil if it deleted the object. Otherwise both lists must have the same fields in the same order.
-func compare(before, after []field) (changes []AuditChange) {
-	if before == nil {
-		before = make([]field, len(after))
-	}
-	if after == nil {
-		after = make([]field, len(before))
-	}
-	for i, was := range before {
-		if is := after[i]; was.value != is.value {
-			name := max(was.name, is.name) // one name is "" if its list was nil
-			changes = append(changes, AuditChange{name, was.value, is.value})
-		}
-	}
-	return changes
-}
-
-// sealedText identifies a ciphertext by a part of its hash.
-func sealedText[T string | []byte](sealed T) string {
-	if len(sealed) == 0 {
-		return ""
-	}
-	sum := sha256.Sum256([]byte(sealed))
-	return "sha256:" + strconv.FormatUint(binary.BigEndian.Uint64(sum[:8]), 16)
-}
-
-// shortText returns a value, or a part of its hash if it is too long for an entry.
-func shortText(s string) string {
-	if len(s) <= maxAuditValueBytes {
-		return s
-	}
-	return sealedText(s)
-}
-
-func instantText(ms int64) string {
-	if ms == 0 {
-		return ""
-	}
-	return time.UnixMilli(ms).UTC().Format("2006-01-02T15:04:05.000Z")
 }
 
 func (s *Snapshot) writeAudit(w *snapshot.Writer) error {

@@ -48,6 +48,97 @@ func (d *Directory) Member(id string) *Member {
 // their removal. There are at most MaxMembers current and MaxRemovedMembers removed members. The caller owns the slice.
 func (d *Directory) Members() []*Member { return slices.Concat(d.members, d.removed) }
 
+// AddMember adds a node to the cluster's members, or updates the member with that id.
+type AddMember struct {
+	NodeID string // 1…MaxNodeIDBytes
+	// DiskID identifies the node's data directory, and has at most MaxDiskIDBytes bytes. Once the cluster knows a member's
+	// disk id, that id never changes. An empty DiskID keeps the stored id.
+	DiskID string
+	// NonVoter is true for a node that never votes.
+	NonVoter bool
+}
+
+func (AddMember) commandType() CommandType { return TypeAddMember }
+
+func (c AddMember) appendPayload(b []byte) []byte {
+	b = appendString(b, c.NodeID)
+	b = appendString(b, c.DiskID)
+	return appendBool(b, c.NonVoter)
+}
+
+func decodeAddMember(d *decoder) Command {
+	return AddMember{NodeID: d.nodeID(), DiskID: d.diskID(), NonVoter: d.bool("non-voter")}
+}
+
+func (c AddMember) apply(m *Machine) Result {
+	old := m.directory.Member(c.NodeID)
+	if old != nil {
+		return m.updateMember(old, c)
+	}
+	if len(m.directory.members) >= MaxMembers {
+		return Result{Outcome: LimitReached, Limit: MaxMembers}
+	}
+	x := &Member{NodeID: c.NodeID, DiskID: c.DiskID, NonVoter: c.NonVoter, JoinedAtMs: m.wallMs()}
+	d := m.directory.clone()
+	d.setMember(x)
+	m.directory = d
+	return Result{Outcome: OK, Member: x}
+}
+
+// updateMember changes a member. Its disk id cannot change: a node that lost its data must join with a new id.
+func (m *Machine) updateMember(old *Member, c AddMember) Result {
+	otherDisk := old.DiskID != "" && c.DiskID != "" && old.DiskID != c.DiskID
+	if old.Removed() || otherDisk {
+		return Result{Outcome: Conflict, Member: old}
+	}
+	x := *old
+	x.NonVoter = c.NonVoter
+	if c.DiskID != "" {
+		x.DiskID = c.DiskID
+	}
+	d := m.directory.clone()
+	d.setMember(&x)
+	m.directory = d
+	return Result{Outcome: OK, Existed: true, Member: &x}
+}
+
+func (c AddMember) audit(before, _ *Directory, r *Result) subject {
+	return subject{"member.add", c.NodeID, compare(memberFields(before.Member(c.NodeID)), memberFields(r.Member))}
+}
+
+// RemoveMember removes a node from the cluster for good. Its id cannot join again.
+type RemoveMember struct {
+	NodeID string // 1…MaxNodeIDBytes; the node may be unknown
+}
+
+func (RemoveMember) commandType() CommandType { return TypeRemoveMember }
+
+func (c RemoveMember) appendPayload(b []byte) []byte { return appendString(b, c.NodeID) }
+
+func decodeRemoveMember(d *decoder) Command { return RemoveMember{NodeID: d.nodeID()} }
+
+// apply removes a node. It also works for an unknown id, which can then never join. Removing a node twice changes
+// nothing.
+func (c RemoveMember) apply(m *Machine) Result {
+	old := m.directory.Member(c.NodeID)
+	if old != nil && old.Removed() {
+		return Result{Outcome: OK, Member: old}
+	}
+	x := Member{NodeID: c.NodeID}
+	if old != nil {
+		x = *old
+	}
+	x.RemovedAtMs = max(1, m.wallMs()) // 0 means not removed
+	d := m.directory.clone()
+	d.remove(&x)
+	m.directory = d
+	return Result{Outcome: OK, Existed: old != nil, Member: &x}
+}
+
+func (c RemoveMember) audit(before, _ *Directory, r *Result) subject {
+	return subject{"member.remove", c.NodeID, compare(memberFields(before.Member(c.NodeID)), memberFields(r.Member))}
+}
+
 // setMember adds or replaces a member. The directory must not be visible to readers yet.
 func (d *Directory) setMember(x *Member) {
 	for i, old := range d.members {

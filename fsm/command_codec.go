@@ -4,6 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
+	"slices"
 )
 
 // The log and the snapshots are encoded with the same primitives: fixed little-endian numbers, signed and unsigned varints,
@@ -22,6 +24,280 @@ const (
 	MaxNameBytes = 128
 	MaxSlugBytes = 64
 )
+
+// A command in the log is framed as
+//
+//	type u8 · version u8 · payload length u32 · payload · CRC-32C of all before u32
+//
+// The checksum covers all preceding bytes of the frame, so a reader can detect a damaged command without decoding it.
+const (
+	commandVersion     = 1 // the first version of every command
+	commandHeaderBytes = 6
+	commandCRCBytes    = 4
+	// MaxCommandBytes limits a framed command. It is enough for the largest body and all other fields.
+	MaxCommandBytes = MaxBodyBytes + 64<<10
+)
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// Encode frames a command for the log.
+func Encode(cmd Command) []byte { return AppendEncoded(make([]byte, 0, UsualCommandBytes), cmd) }
+
+// UsualCommandBytes is enough for most encoded claims.
+const UsualCommandBytes = 192
+
+// AppendEncoded appends what Encode returns.
+func AppendEncoded(b []byte, cmd Command) []byte {
+	start := len(b)
+	b = append(b, byte(cmd.commandType()), byte(versionOf(cmd)), 0, 0, 0, 0)
+	b = cmd.appendPayload(b)
+	binary.LittleEndian.PutUint32(b[start+2:], uint32(len(b)-start-commandHeaderBytes))
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b[start:], castagnoli))
+}
+
+// versionOf returns the format version in which cmd is written. A command that uses none of the fields that later versions
+// have added is written in the first version, which every release reads.
+func versionOf(cmd Command) uint16 {
+	later := commands[cmd.commandType()].later
+	if later == nil {
+		return commandVersion
+	}
+	return max(commandVersion, later.at(RequiredLevel(cmd)))
+}
+
+// payloadOf returns a decoder for the payload of a framed command.
+func payloadOf(frame []byte) decoder {
+	return decoder{b: frame[commandHeaderBytes:], version: uint16(frame[1])}
+}
+
+// Decode decodes what Encode returned. Byte slices of the command alias b.
+func Decode(b []byte) (Command, error) {
+	frame, rest, err := cutFrame(b)
+	if err != nil {
+		return nil, err
+	}
+	if len(rest) != 0 {
+		return nil, fmt.Errorf("%w: trailing bytes after a command", ErrMalformed)
+	}
+	return decodeFrame(frame)
+}
+
+// Validate checks that Decode would accept b, which must be the output of Encode. That means that all fields of the command
+// are within their limits. If they are not, Validate returns an error that wraps ErrMalformed. An invalid command must never
+// be proposed, because it would stop every node.
+func Validate(b []byte) error {
+	if len(b) > MaxCommandBytes {
+		return fmt.Errorf("%w: command of %d bytes", ErrMalformed, len(b))
+	}
+	frame, _ := splitFrame(b) // Encode has just computed the checksum, so it needs no check.
+	return checkFrame(frame)
+}
+
+// cutFrame verifies the checksum of the first framed command in b. It returns that command without the checksum, and the
+// bytes that follow the checksum.
+func cutFrame(b []byte) (frame, rest []byte, err error) {
+	if len(b) < commandHeaderBytes+commandCRCBytes {
+		return nil, nil, fmt.Errorf("%w: truncated command", ErrMalformed)
+	}
+	size := binary.LittleEndian.Uint32(b[2:])
+	if size > MaxCommandBytes || int(size) > len(b)-commandHeaderBytes-commandCRCBytes {
+		return nil, nil, fmt.Errorf("%w: command of %d bytes", ErrMalformed, size)
+	}
+	end := commandHeaderBytes + int(size)
+	if crc32.Checksum(b[:end], castagnoli) != binary.LittleEndian.Uint32(b[end:]) {
+		return nil, nil, fmt.Errorf("%w: command checksum does not match", ErrMalformed)
+	}
+	frame, rest = splitFrame(b)
+	return frame, rest, nil
+}
+
+// splitFrame is cutFrame for commands whose checksum was verified.
+func splitFrame(b []byte) (frame, rest []byte) {
+	end := commandHeaderBytes + int(binary.LittleEndian.Uint32(b[2:]))
+	return b[:end:end], b[end+commandCRCBytes:]
+}
+
+// rowOf returns the element of the table `commands` for the encoded command that begins with head. It returns an error if
+// the command's type or version is unknown.
+func rowOf(head []byte) (*row, error) {
+	row := &commands[head[0]]
+	knownVersion := head[1] == commandVersion || slices.Contains(row.later, uint16(head[1]))
+	if row.decode == nil || !knownVersion {
+		return nil, fmt.Errorf("%w: version %d of command type %d", ErrUnsupported, head[1], head[0])
+	}
+	return row, nil
+}
+
+func decodeFrame(frame []byte) (Command, error) {
+	row, err := rowOf(frame)
+	if err != nil {
+		return nil, err
+	}
+	d := payloadOf(frame)
+	cmd := row.decode(&d)
+	if err := d.finish(); err != nil {
+		return nil, fmt.Errorf("command type %d: %w", frame[0], err)
+	}
+	return cmd, nil
+}
+
+// checkFrame returns the error that decodeFrame would return. It allocates nothing for commands about records.
+func checkFrame(frame []byte) error {
+	row, err := rowOf(frame)
+	if err != nil {
+		return err
+	}
+	if row.check == nil {
+		_, err = decodeFrame(frame)
+		return err
+	}
+	if err := row.check(payloadOf(frame)); err != nil {
+		return fmt.Errorf("command type %d: %w", frame[0], err)
+	}
+	return nil
+}
+
+// A Raft log entry carries the commands of one group commit, with one timestamp:
+//
+//	version u8 · reserved u8 · command count u32 · timestamp i64 (ms) · batch id [16] · CRC-32C of all before u32 · commands
+//
+// Every version keeps this header, so that an older build can distinguish a newer entry from a damaged one.
+const (
+	entryVersion     = 1
+	entryHeaderBytes = 1 + 1 + 4 + 8 + 16
+	entryPrefixBytes = entryHeaderBytes + 4
+
+	// MaxEntryCommands bounds the commands of one entry.
+	MaxEntryCommands = 4_096
+	// MaxTimestampMs bounds timestamps, and so the cluster clock: it is the end of the year 9999. No time computed from
+	// it overflows.
+	MaxTimestampMs = 253_402_300_799_999
+)
+
+// BatchID lets the node that proposed an entry recognise that entry when it is applied. This works even if the node has
+// stepped down in the meantime.
+type BatchID [16]byte
+
+// Entry is a decoded log entry.
+type Entry struct {
+	TimestampMs int64
+	BatchID     BatchID
+	Commands    []Command // nil after Machine.Apply; Decode sets them
+
+	count  int
+	frames []byte // the framed commands, one after another
+}
+
+// EncodeEntry joins framed commands into an entry.
+func EncodeEntry(timestampMs int64, id BatchID, frames ...[]byte) []byte {
+	size := entryPrefixBytes
+	for _, f := range frames {
+		size += len(f)
+	}
+	b := make([]byte, 0, size)
+	b = append(b, entryVersion, 0)
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(frames)))
+	b = binary.LittleEndian.AppendUint64(b, uint64(timestampMs))
+	b = append(b, id[:]...)
+	b = binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+	for _, f := range frames {
+		b = append(b, f...)
+	}
+	return b
+}
+
+// DecodeEntry decodes an entry and its commands. Their byte slices alias b.
+func DecodeEntry(b []byte) (Entry, error) {
+	e, err := readEntry(b, nil)
+	if err == nil {
+		err = e.Decode()
+	}
+	if err != nil {
+		return Entry{}, err
+	}
+	return e, nil
+}
+
+// VerifyEntry checks an entry's checksums without decoding its commands.
+func VerifyEntry(b []byte) error {
+	_, err := readEntry(b, nil)
+	return err
+}
+
+// Decode sets Commands.
+func (e *Entry) Decode() error {
+	e.Commands = make([]Command, 0, e.count)
+	return e.eachFrame(func(frame []byte) error {
+		cmd, err := decodeFrame(frame)
+		e.Commands = append(e.Commands, cmd)
+		return err
+	})
+}
+
+// readEntry reads an entry to its end and verifies its checksums. If the function `check` is not nil, readEntry calls it for
+// every command.
+func readEntry(b []byte, check func(frame []byte) error) (Entry, error) {
+	e, err := decodeEntryHeader(b)
+	if err != nil {
+		return Entry{}, err
+	}
+	rest := e.frames
+	for i := range e.count {
+		var frame []byte
+		frame, rest, err = cutFrame(rest)
+		if err == nil && check != nil {
+			err = check(frame)
+		}
+		if err != nil {
+			return Entry{}, e.errorAt(i, err)
+		}
+	}
+	if len(rest) != 0 {
+		return Entry{}, fmt.Errorf("%w: trailing bytes after an entry", ErrMalformed)
+	}
+	return e, nil
+}
+
+func (e *Entry) errorAt(i int, err error) error {
+	return fmt.Errorf("command %d of %d: %w", i+1, e.count, err)
+}
+
+// eachFrame calls visit for every command. The entry's checksums must have been verified.
+func (e *Entry) eachFrame(visit func(frame []byte) error) error {
+	rest := e.frames
+	for i := range e.count {
+		var frame []byte
+		frame, rest = splitFrame(rest)
+		if err := visit(frame); err != nil {
+			return e.errorAt(i, err)
+		}
+	}
+	return nil
+}
+
+func decodeEntryHeader(b []byte) (e Entry, err error) {
+	if len(b) < entryPrefixBytes {
+		return e, fmt.Errorf("%w: truncated entry", ErrMalformed)
+	}
+	if crc32.Checksum(b[:entryHeaderBytes], castagnoli) != binary.LittleEndian.Uint32(b[entryHeaderBytes:]) {
+		return e, fmt.Errorf("%w: entry checksum does not match", ErrMalformed)
+	}
+	if b[0] != entryVersion || b[1] != 0 {
+		return e, fmt.Errorf("%w: version %d of a log entry", ErrUnsupported, b[0])
+	}
+	n := binary.LittleEndian.Uint32(b[2:])
+	if n > MaxEntryCommands {
+		return e, fmt.Errorf("%w: entry of %d commands", ErrMalformed, n)
+	}
+	e.TimestampMs = int64(binary.LittleEndian.Uint64(b[6:]))
+	if e.TimestampMs > MaxTimestampMs {
+		return e, fmt.Errorf("%w: timestamp %d", ErrMalformed, e.TimestampMs)
+	}
+	e.BatchID = BatchID(b[14:30])
+	e.count = int(n)
+	e.frames = b[entryPrefixBytes:]
+	return e, nil
+}
 
 func appendString[T string | []byte](b []byte, s T) []byte {
 	b = binary.AppendUvarint(b, uint64(len(s)))

@@ -64,6 +64,119 @@ func (m *Machine) RunningDeletions() (numbers []int64) {
 	return numbers
 }
 
+// DeleteRecords begins a deletion in one scope. The deletion removes the completed records and the lapsed locks (those whose
+// lease has expired) whose keys begin with Prefix. It removes neither live locks nor records that are completed after this
+// command.
+//
+// The outcome is Deleted, or OK if the same deletion is already running. Result.Count is the number that identifies the
+// deletion. The command needs Level6.
+type DeleteRecords struct {
+	Tenant TenantID
+	Scope  string // 1…MaxScopeBytes
+	Prefix string // 0…MaxKeyBytes
+}
+
+func (DeleteRecords) commandType() CommandType { return TypeDeleteRecords }
+
+// RequiredLevel is the feature level that the command needs.
+func (DeleteRecords) RequiredLevel() uint32 { return Level6 }
+
+func (c DeleteRecords) appendPayload(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(c.Tenant))
+	b = appendString(b, c.Scope)
+	return appendString(b, c.Prefix)
+}
+
+func decodeDeleteRecords(d *decoder) Command {
+	return DeleteRecords{d.tenant(), d.string(1, MaxScopeBytes, "scope"), d.string(0, MaxKeyBytes, "prefix")}
+}
+
+func (c DeleteRecords) apply(m *Machine) Result {
+	if m.directory.Tenant(c.Tenant) == nil || !m.directory.HasLevel(Level6) {
+		return Result{Outcome: NotFound}
+	}
+
+	own := 0
+	for _, x := range m.deletions.running {
+		if x.Tenant != c.Tenant {
+			continue
+		}
+		own++
+		if x.Scope == c.Scope && x.Prefix == c.Prefix {
+			return Result{Outcome: OK, Count: x.Number}
+		}
+	}
+	switch {
+	case own >= MaxDeletionsOfTenant:
+		return Result{Outcome: LimitReached, Limit: MaxDeletionsOfTenant}
+	case len(m.deletions.running) >= MaxDeletions:
+		return Result{Outcome: LimitReached, Limit: MaxDeletions}
+	}
+
+	x := m.newDeletion(Deletion{Tenant: c.Tenant, Scope: c.Scope, Prefix: c.Prefix})
+	m.deletions.running = append(m.deletions.running, x)
+	return Result{Outcome: Deleted, Count: x.Number}
+}
+
+// audit leaves out the prefix, which may be personal data.
+func (c DeleteRecords) audit(_, _ *Directory, r *Result) subject {
+	return subject{"records.delete", DeletionID(r.Count), compare([]field{{"scope", c.Scope}}, nil)}
+}
+
+func (c DeleteRecords) ownAudit() (TenantID, int64) { return c.Tenant, MaxOwnAuditBytesPerDay }
+
+// maxPreviewExamples is how many keys a DeletionPreview shows.
+const maxPreviewExamples = 10
+
+// DeletionPreview counts the items that a DeleteRecords command would delete, and the locks that it would keep. Each call of
+// PreviewLocks or Preview counts a limited number of items. The fields `lock` and `records` are the cursors at which the
+// next call continues.
+type DeletionPreview struct {
+	Of                        DeleteRecords
+	Records, Locks, KeptLocks int64
+	Examples                  []string // keys that would be deleted
+
+	lock    LockCursor
+	records *store.NameWalk
+}
+
+func (p *DeletionPreview) note(count *int64, key string) {
+	*count++
+	if len(p.Examples) < maxPreviewExamples {
+		p.Examples = append(p.Examples, key)
+	}
+}
+
+// PreviewLocks adds the next group of locks to the counts in p, as those locks are at nowMs. Several calls may run at once.
+func (m *Machine) PreviewLocks(p *DeletionPreview, nowMs int64) (more bool) {
+	x := Deletion{Scope: p.Of.Scope, Prefix: p.Of.Prefix, startedMs: max(nowMs, m.clockMs)}
+	p.lock, more = m.locks.Scan(p.Of.Tenant, p.lock, func(l *store.Lock) bool {
+		switch id, _ := l.ID(); {
+		case !x.covers(id.Scope, id.Key) || l.Expired(x.startedMs):
+		case x.takes(l):
+			p.note(&p.Locks, id.Key)
+		default:
+			p.KeptLocks++
+		}
+		return true
+	})
+	return more
+}
+
+// Preview adds the next group of completed records to the counts in p. If the disk fails, it panics with a store.Failure.
+func (l RecordLog) Preview(p *DeletionPreview, nowMs int64) (more bool) {
+	if p.records == nil {
+		p.records = new(store.NewNameWalk(l.rows, p.Of.Tenant, p.Of.Scope, p.Of.Prefix))
+	}
+	p.records.Next(l.rows, maxSearchedRows, func(_, key []byte, expiresAtMs int64) bool {
+		if expiresAtMs > max(nowMs, l.clockMs) {
+			p.note(&p.Records, string(key))
+		}
+		return true
+	})
+	return !p.records.Ended()
+}
+
 // newDeletion returns x with the next number and the current time.
 func (m *Machine) newDeletion(x Deletion) Deletion {
 	x.Number = 1

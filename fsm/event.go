@@ -277,6 +277,14 @@ func (e *Event) StatusIn(d *Directory) EventStatus {
 	return e.Status
 }
 
+// WaitsForRetry reports whether a queued event has failed since it arrived or was replayed. That includes failures that used up
+// no retry, and so left NextAtMs as it was.
+func (e *Event) WaitsForRetry(d *Directory) bool {
+	n := len(e.Kept)
+	wasExcused := n > 0 && e.Kept[n-1].Replay == e.Replay && e.Kept[n-1].StartedAtMs >= d.WallMs(e.NextAtMs)
+	return e.ScheduleAttempts > 0 || wasExcused
+}
+
 // delivers reports whether a source's events are being delivered.
 func (d *Directory) delivers(id SourceID) bool {
 	s := d.sources[id]
@@ -399,6 +407,60 @@ func (d *decoder) event() *Event {
 	return e
 }
 
+// The marks are boolean flags of an event. They are stored in the upper bits of one byte, whose lower bits hold the event's
+// [eventPast] (what happened to the event earlier). The marks are part of the snapshot format. They are used from feature
+// level 6 on, unless a mark's comment names a later level.
+const (
+	markSharesDuplicates = 1 << (3 + iota) // from Level8 on
+	markByAge                              // from Level7 on
+	markKeptOnArrival
+	markForgotten
+	markResent
+)
+
+// pastAndMarks returns the byte that stores e.past and the event's marks.
+func (e *Event) pastAndMarks() byte {
+	b := byte(e.past)
+	if e.sharesDuplicates {
+		b |= markSharesDuplicates
+	}
+	if e.byAge {
+		b |= markByAge
+	}
+	if e.keptOnArrival {
+		b |= markKeptOnArrival
+	}
+	if e.Forgotten {
+		b |= markForgotten
+	}
+	if e.Resent {
+		b |= markResent
+	}
+	return b
+}
+
+// pastAndMarks decodes the byte that stores e.past and the event's marks, and sets those fields of e. The parameter `marked`
+// says whether the format allows marks, and whether it allows the value pastErased.
+func (d *decoder) pastAndMarks(e *Event, marked bool) {
+	var b byte
+	if read := d.take(1, "past"); len(read) == 1 {
+		b = read[0]
+	}
+	if marked {
+		e.keptOnArrival = b&markKeptOnArrival != 0
+		e.Forgotten = b&markForgotten != 0
+		e.Resent = b&markResent != 0
+		e.byAge = b&markByAge != 0
+		e.sharesDuplicates = b&markSharesDuplicates != 0
+		b &^= markSharesDuplicates | markByAge | markKeptOnArrival | markForgotten | markResent
+	}
+	e.past = eventPast(b)
+	erasedTooEarly := e.Erased() && !marked
+	if e.past >= eventPastEnd || erasedTooEarly {
+		d.fail("past")
+	}
+}
+
 // eachEvent calls visit for all events with their payloads, by tenant and seq, until it returns false.
 func eachEvent(rows store.Reader, visit func(*Event) bool) {
 	rows.Scan([]byte{kindEvent}, []byte{kindEvent + 1}, false, func(_, row []byte) bool {
@@ -472,12 +534,4 @@ func (s *sectionReader) readEvent(d *decoder) error {
 		s.m.events.put(e, nil)
 	}
 	return nil
-}
-
-// WaitsForRetry reports whether a queued event has failed since it arrived or was replayed. That includes failures that used up
-// no retry, and so left NextAtMs as it was.
-func (e *Event) WaitsForRetry(d *Directory) bool {
-	n := len(e.Kept)
-	wasExcused := n > 0 && e.Kept[n-1].Replay == e.Replay && e.Kept[n-1].StartedAtMs >= d.WallMs(e.NextAtMs)
-	return e.ScheduleAttempts > 0 || wasExcused
 }

@@ -89,6 +89,42 @@ func (l EventLog) Count(q EventQuery) (counts []EventCount) {
 	return counts
 }
 
+// One Scan reads the rows of at most maxScannedEvents events, and ends once it has read or decoded maxScannedBytes of payloads.
+const (
+	maxScannedEvents = 128
+	maxScannedBytes  = 256 << 10
+)
+
+// EventVisitor gets an event with its payload. It returns how many bytes it has decoded, and whether it wants another event.
+type EventVisitor func(e *Event) (decodedBytes int, more bool)
+
+// Scan calls visit for the selected events, newest first. It ignores the query's Name, NamePrefix and Limit. Each call does
+// bounded work, so it may return without visiting any event even though more events follow. To continue, pass the return
+// value `next` as the query's Before. `next` is 0 when the scan is complete.
+func (l EventLog) Scan(q EventQuery, visit EventVisitor) (next uint64) {
+	q.Name = ""
+	q.NamePrefix = ""
+	rows := 0
+	bytes := 0
+	more := true
+	s := eventSearch{EventLog: l, EventQuery: q, mayRead: func(seq uint64) bool {
+		rows++
+		if !more || rows > maxScannedEvents || bytes >= maxScannedBytes {
+			next = seq + 1
+		}
+		return next == 0
+	}}
+	s.run(func(_ groupTally, _ int64, stored []byte) bool {
+		e := storedEvent(stored)
+		readPayload(l.rows, e)
+		var decoded int
+		decoded, more = visit(e)
+		bytes += max(decoded, len(e.Payload))
+		return true
+	})
+	return next
+}
+
 func compareCounts(a, b EventCount) int {
 	return cmp.Or(
 		strings.Compare(a.Provider, b.Provider),
@@ -379,4 +415,32 @@ func seqsWithPrefix(prefix string) (first, last uint64, ok bool) {
 	from, ok := ParseEventID(prefix + lowest[len(prefix):])
 	to, _ := ParseEventID(prefix + highest[len(prefix):])
 	return from.Seq, to.Seq, ok
+}
+
+// An event's type has several names (Type, RawType and FineType), and a query's Type may match any of them.
+//
+// To speed up queries, consecutive events form blocks. Within a block, similar events form a group, and the block counts the
+// events of each group (see eventBlock and groupTally).
+//
+// For an event that is stored at Level6 or later, the group records all three names. So the counts are enough to answer a
+// query by type. For an older event, the group keeps the format of earlier releases, which records only the name Type. If
+// that name does not match the query, a search reads the RawType from the stored event itself.
+
+// matchesType reports whether the query's pattern matches one of the names of an event's type. The rules are the same as for
+// a destination's type patterns.
+func (q *EventQuery) matchesType(e *Event) bool { return q.Type == "" || e.Kind().Matches(q.Type) }
+
+// storedRawType returns the RawType of an event that appendStoredEvent has encoded. It is several times faster than
+// storedEvent.
+func storedRawType(stored []byte) string {
+	d := decoder{b: stored}
+	d.tenant()
+	d.eventID()
+	d.sourceID()
+	d.bytes(1, MaxSlugBytes, "provider")
+	d.bytes(1, MaxSlugBytes, "source name")
+	d.bytes(1, MaxKeyBytes, "event id")
+	rawType := d.string(0, MaxEventTypeBytes, "raw type")
+	failOn(d.err)
+	return rawType
 }

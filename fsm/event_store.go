@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
+	"math"
 	"slices"
 
 	"github.com/syllecta/syllecta/fsm/internal/tree"
@@ -311,4 +312,167 @@ func (s *eventStore) nextDueMs(d *Directory) (dueMs int64, ok bool) {
 		}
 	})
 	return dueMs, ok
+}
+
+// Arrivals summarizes the events that a source has received from its provider. It is derived from the stored events, and is
+// not part of a portable snapshot. No command's outcome depends on it.
+type Arrivals struct {
+	// LastAtMs is when the provider last sent an event or a duplicate, as a wall-clock time in Unix milliseconds. Synthetic
+	// (simulated) events do not count. Removing events does not lower the value, but loading a snapshot recomputes it from
+	// the events that are left. It is 0 if no arrival is known.
+	LastAtMs int64
+	// Mismatched is the number of events that had a duplicate with a different payload.
+	Mismatched int64
+	// OldestPayloadAtMs is the wall-clock time of arrival of the oldest delivered or ignored event that still has its
+	// complete payload. It is 0 if there is no such event, and always 0 below Level7.
+	OldestPayloadAtMs int64
+	// LastTakenAtMs is when the newest event for this one destination arrived. Unlike the other fields, it ignores the source's
+	// other destinations.
+	LastTakenAtMs int64
+
+	events     int64 // the number of stored events, without synthetic ones
+	sourceGone bool  // the source was deleted
+}
+
+// Arrivals returns the Arrivals of a source, over all its destinations. Its running time does not grow with the number of
+// events. Several calls may run at once.
+func (m *Machine) Arrivals(id SourceID) Arrivals {
+	all := m.events.arrivals[id]
+	all.LastTakenAtMs = m.events.lastTaken[id]
+	source := m.directory.SourceByID(id)
+	if source == nil {
+		return all
+	}
+
+	ids := append([]SourceID{id}, source.removed...)
+	for _, s := range m.directory.Destinations(source)[1:] {
+		a := m.events.arrivals[s.ID]
+		all.LastAtMs = max(all.LastAtMs, a.LastAtMs)
+		all.Mismatched += a.Mismatched
+		ids = append(ids, s.ID)
+	}
+	for _, id := range ids {
+		if atMs, ok := m.events.firstAtMs(queueOf(kindReplayable, id)); ok {
+			all.OldestPayloadAtMs = min(atMs, cmp.Or(all.OldestPayloadAtMs, atMs))
+		}
+	}
+	return all
+}
+
+// countArrival adds an event to its source's Arrivals, or with sign -1 takes it away.
+func (s *eventStore) countArrival(e *Event, sign int64) {
+	if e.Synthetic {
+		return
+	}
+	a := s.arrivals[e.Source]
+	a.events += sign
+	if e.Mismatch {
+		a.Mismatched += sign
+	}
+	a.LastAtMs = max(a.LastAtMs, e.ReceivedAtMs)
+	if n := len(e.KeptDuplicates); n > 0 {
+		a.LastAtMs = max(a.LastAtMs, e.KeptDuplicates[n-1])
+	}
+	s.arrivals[e.Source] = a
+	if !e.Unmatched() {
+		s.lastTaken[e.Source] = max(s.lastTaken[e.Source], e.ReceivedAtMs)
+	}
+}
+
+// pruneArrivals forgets a source once it is deleted and has no events left. The parameter `gone` is true if the source has
+// just been deleted.
+func (s *eventStore) pruneArrivals(id SourceID, gone bool) {
+	switch a := s.arrivals[id]; {
+	case a.events == 0 && (gone || a.sourceGone):
+		delete(s.arrivals, id)
+		delete(s.lastTaken, id)
+		delete(s.lastDropped, id)
+	case gone:
+		a.sourceGone = true
+		s.arrivals[id] = a
+	}
+}
+
+// eventSummaryRow is the key of the summary row. That row is a saved copy of the state that the eventStore keeps in memory,
+// so that a starting node need not read all events to rebuild this state.
+var eventSummaryRow = []byte{store.KindSummary, 'e'}
+
+// summarize visits each number of the totals, in the order in which the summary row stores them. It passes each to the
+// function `number`, and replaces it by the returned value.
+//
+// So summarize defines the format for both writing and reading. The method save passes a function that encodes its argument
+// and returns it unchanged. The method load passes a function that returns the next decoded value.
+func (s *eventStore) summarize(d *Directory, number func(int64) int64) {
+	for status := range s.byStatus {
+		s.byStatus[status] = int(number(int64(s.byStatus[status])))
+	}
+	for _, tenant := range d.tenants {
+		summarizeOf(s.tenants, tenant.ID, number, func(t eventTotals) eventTotals {
+			t.count = int(number(int64(t.count)))
+			t.bytes = number(t.bytes)
+			t.settledCount = int(number(int64(t.settledCount)))
+			t.settledBytes = number(t.settledBytes)
+			if d.HasLevel(Level6) {
+				t.awaitingCount = int(number(int64(t.awaitingCount)))
+			}
+			return t
+		})
+	}
+	for id := range int64(d.lastSource) + 1 { // events outlast their sources
+		summarizeOf(s.sources, SourceID(id), number, func(t sourceTotals) sourceTotals {
+			return sourceTotals{queued: number(t.queued), failed: number(t.failed), held: number(t.held),
+				bytes: number(t.bytes), queuedBytes: number(t.queuedBytes)}
+		})
+		summarizeOf(s.arrivals, SourceID(id), number, func(a Arrivals) Arrivals {
+			return Arrivals{LastAtMs: number(a.LastAtMs), Mismatched: number(a.Mismatched), events: number(a.events),
+				sourceGone: summarizeBool(a.sourceGone, number)}
+		})
+		if d.HasLevel(Level6) {
+			summarizeOf(s.awaiting, SourceID(id), number, number)
+			summarizeOf(s.lastTaken, SourceID(id), number, number)
+		}
+	}
+}
+
+// summarizeOf handles one entry of a map for summarize. It first visits a flag that says whether the key is present. If so,
+// it calls the function `pass`, which visits the numbers in the entry's value.
+func summarizeOf[K comparable, V any](m map[K]V, key K, number func(int64) int64, pass func(V) V) {
+	if v, ok := m[key]; summarizeBool(ok, number) {
+		m[key] = pass(v)
+	}
+}
+
+func summarizeBool(v bool, number func(int64) int64) bool {
+	if v {
+		return number(1) != 0
+	}
+	return number(0) != 0
+}
+
+// save writes the summary: the totals, and the first key of each queue.
+func (s *eventStore) save(d *Directory) {
+	var b []byte
+	s.summarize(d, func(n int64) int64 {
+		b = binary.AppendVarint(b, n)
+		return n
+	})
+	tree.Of(s.queues.byID).Ascend(func(q *rowQueue) bool {
+		b = appendString(b, q.first())
+		return true
+	})
+	s.rows.Set(eventSummaryRow, b)
+}
+
+// load reads the summary. dir must equal the directory that save was given.
+func (s *eventStore) load(dir *Directory) {
+	row, _ := s.rows.Get(eventSummaryRow)
+	d := decoder{b: row}
+	s.summarize(dir, func(int64) int64 { return d.integer(math.MinInt64, math.MaxInt64, "total") })
+	for len(d.b) > 0 {
+		first := d.kept(ownerEnd+refBytes, len(row), "queue")
+		if d.err == nil {
+			tree.Of(s.queues.byID).ReplaceOrInsert(&rowQueue{id: queueOfKey(first), rest: first})
+		}
+	}
+	failOn(d.err)
 }

@@ -62,6 +62,200 @@ type Plan struct {
 
 func (p *Plan) limitsEvents() bool { return p.MaxEvents != 0 || p.MaxEventBytes != 0 }
 
+func starterPlan() *Plan {
+	return &Plan{
+		Name: StarterPlan, MonthlyClaims: 10_000, RequestsPerSecond: 20, MaxTTLMs: 7 * dayMs, MaxBodyBytes: 64 << 10,
+	}
+}
+
+var unlimited = Plan{Name: UnlimitedPlan}
+
+// Plan returns the plan with that name, or nil.
+func (d *Directory) Plan(name string) *Plan {
+	if name == UnlimitedPlan {
+		p := unlimited
+		return &p
+	}
+	return d.keptPlan(name)
+}
+
+// keptPlan returns the stored plan with that name, or nil. UnlimitedPlan is not stored, so keptPlan returns nil for its
+// name.
+func (d *Directory) keptPlan(name string) *Plan {
+	if at, found := d.planAt(name); found {
+		return d.plans[at]
+	}
+	return nil
+}
+
+// planAt returns the index of the plan with that name, or where to insert it.
+func (d *Directory) planAt(name string) (at int, found bool) {
+	return slices.BinarySearchFunc(d.plans, name, func(p *Plan, name string) int { return strings.Compare(p.Name, name) })
+}
+
+// PlanOf returns a tenant's plan. It is never nil.
+func (d *Directory) PlanOf(t *Tenant) *Plan {
+	if p := d.keptPlan(t.Plan); p != nil {
+		return p
+	}
+	return &unlimited
+}
+
+// Plans returns all plans, UnlimitedPlan first and the others by name.
+func (d *Directory) Plans() []*Plan {
+	return slices.Concat([]*Plan{d.Plan(UnlimitedPlan)}, d.plans)
+}
+
+// MonthlyClaims returns how many claims per month a tenant is granted: its own limit, or else that of its plan. 0 means no
+// limit.
+func (d *Directory) MonthlyClaims(t *Tenant) int64 {
+	if t.MonthlyClaims > 0 || t.Plan == "" {
+		return t.MonthlyClaims
+	}
+	return d.PlanOf(t).MonthlyClaims
+}
+
+// PutPlan adds a plan, or changes the one with that name. UnlimitedPlan cannot be changed.
+type PutPlan struct {
+	Plan Plan
+}
+
+func (PutPlan) commandType() CommandType { return TypePutPlan }
+
+// RequiredLevel is the feature level that the command needs.
+func (c PutPlan) RequiredLevel() uint32 {
+	if c.Plan.limitsEvents() {
+		return Level5
+	}
+	return 1
+}
+
+func (c PutPlan) appendPayload(b []byte) []byte {
+	b = appendPlan(b, &c.Plan)
+	if c.RequiredLevel() >= Level5 {
+		b = appendEventLimits(b, &c.Plan)
+	}
+	return b
+}
+
+func decodePutPlan(d *decoder) Command {
+	c := PutPlan{d.plan()}
+	if d.version >= Level5 && c.RequiredLevel() < Level5 {
+		d.fail("limits of events for this version")
+	}
+	return c
+}
+
+func (c PutPlan) apply(m *Machine) Result {
+	d := m.directory
+	switch old := d.keptPlan(c.Plan.Name); {
+	case c.Plan.Name == UnlimitedPlan:
+		return Result{Outcome: Conflict, Plan: d.Plan(UnlimitedPlan)}
+	case old == nil && len(d.plans) >= MaxPlans:
+		return Result{Outcome: LimitReached, Limit: MaxPlans}
+	default:
+		p := c.Plan
+		// If the cluster's feature level is below Level5, drop MaxEvents and MaxEventBytes. No leader proposes these limits
+		// at such a level, and a snapshot of such a level would lose them.
+		if !d.HasLevel(Level5) {
+			p.MaxEvents = 0
+			p.MaxEventBytes = 0
+		}
+		d = d.clone()
+		d.setPlan(&p)
+		m.directory = d
+		return Result{Outcome: OK, Existed: old != nil, Plan: &p}
+	}
+}
+
+func (c PutPlan) audit(before, after *Directory, _ *Result) subject {
+	return subject{"plan.put", c.Plan.Name,
+		compare(planFields(before.keptPlan(c.Plan.Name)), planFields(after.keptPlan(c.Plan.Name)))}
+}
+
+// DeletePlan removes a plan that no tenant uses. Built-in plans stay.
+type DeletePlan struct {
+	Name string
+}
+
+func (DeletePlan) commandType() CommandType { return TypeDeletePlan }
+
+func (c DeletePlan) appendPayload(b []byte) []byte { return appendString(b, c.Name) }
+
+func decodeDeletePlan(d *decoder) Command { return DeletePlan{d.string(1, MaxSlugBytes, "plan")} }
+
+func (c DeletePlan) apply(m *Machine) Result {
+	d := m.directory
+	p := d.Plan(c.Name)
+	if p == nil {
+		return Result{Outcome: NotFound}
+	}
+	inUse := slices.ContainsFunc(d.tenants, func(t *Tenant) bool { return t.Plan == c.Name })
+	if inUse || c.Name == UnlimitedPlan || c.Name == StarterPlan {
+		return Result{Outcome: Conflict, Plan: p}
+	}
+	d = d.clone()
+	d.plans = slices.DeleteFunc(d.plans, func(p *Plan) bool { return p.Name == c.Name })
+	m.directory = d
+	return Result{Outcome: OK, Existed: true, Plan: p}
+}
+
+func (c DeletePlan) audit(before, _ *Directory, _ *Result) subject {
+	return subject{"plan.delete", c.Name, compare(planFields(before.keptPlan(c.Name)), nil)}
+}
+
+// setPlan adds or replaces a plan. The directory must not be visible to readers yet.
+func (d *Directory) setPlan(p *Plan) {
+	at, found := d.planAt(p.Name)
+	if found {
+		d.plans[at] = p
+	} else {
+		d.plans = slices.Insert(d.plans, at, p)
+	}
+}
+
+// planReference returns the value of Tenant.Plan for a plan's name.
+func planReference(name string) string {
+	if name == UnlimitedPlan {
+		return ""
+	}
+	return name
+}
+
+func (d *Directory) hasPlan(name string) bool {
+	return planReference(name) == "" || d.keptPlan(name) != nil
+}
+
+// planFields returns the fields of a plan for the audit log.
+func planFields(p *Plan) []field {
+	if p == nil {
+		return nil
+	}
+	return []field{
+		{"name", p.Name},
+		{"monthlyClaims", strconv.FormatInt(p.MonthlyClaims, 10)},
+		{"requestsPerSecond", strconv.FormatInt(p.RequestsPerSecond, 10)},
+		{"maxTtlSeconds", strconv.FormatInt(p.MaxTTLMs/1000, 10)},
+		{"maxBodyBytes", strconv.FormatInt(p.MaxBodyBytes, 10)},
+		{"monthlyEvents", strconv.FormatInt(p.MonthlyEvents, 10)},
+		{"holdEvents", strconv.FormatBool(p.HoldEvents)},
+		{"eventRetentionMs", strconv.FormatInt(p.EventRetentionMs, 10)},
+		{"payloadRetentionMs", strconv.FormatInt(p.PayloadRetentionMs, 10)},
+		{"maxStoredBytes", strconv.FormatInt(p.MaxStoredBytes, 10)},
+		{"maxEvents", textIfSet(p.MaxEvents)},
+		{"maxEventBytes", textIfSet(p.MaxEventBytes)},
+	}
+}
+
+// textIfSet formats a limit for the audit log, or returns "" for 0. It is used for the limits that need Level5. Below that
+// level those limits are always 0, so they stay out of the audit entries.
+func textIfSet(limit int64) string {
+	if limit == 0 {
+		return ""
+	}
+	return strconv.FormatInt(limit, 10)
+}
+
 // appendPlan encodes a plan for the log and for snapshots.
 func appendPlan(b []byte, p *Plan) []byte {
 	b = appendString(b, p.Name)
@@ -96,111 +290,6 @@ func (d *decoder) plan() Plan {
 		p.MaxEventBytes = d.integer(0, MaxMonthlyClaims, "bytes of events")
 	}
 	return p
-}
-
-// planFields returns the fields of a plan for the audit log.
-func planFields(p *Plan) []field {
-	if p == nil {
-		return nil
-	}
-	return []field{
-		{"name", p.Name},
-		{"monthlyClaims", strconv.FormatInt(p.MonthlyClaims, 10)},
-		{"requestsPerSecond", strconv.FormatInt(p.RequestsPerSecond, 10)},
-		{"maxTtlSeconds", strconv.FormatInt(p.MaxTTLMs/1000, 10)},
-		{"maxBodyBytes", strconv.FormatInt(p.MaxBodyBytes, 10)},
-		{"monthlyEvents", strconv.FormatInt(p.MonthlyEvents, 10)},
-		{"holdEvents", strconv.FormatBool(p.HoldEvents)},
-		{"eventRetentionMs", strconv.FormatInt(p.EventRetentionMs, 10)},
-		{"payloadRetentionMs", strconv.FormatInt(p.PayloadRetentionMs, 10)},
-		{"maxStoredBytes", strconv.FormatInt(p.MaxStoredBytes, 10)},
-		{"maxEvents", textIfSet(p.MaxEvents)},
-		{"maxEventBytes", textIfSet(p.MaxEventBytes)},
-	}
-}
-
-// textIfSet formats a limit for the audit log, or returns "" for 0. It is used for the limits that need Level5. Below that
-// level those limits are always 0, so they stay out of the audit entries.
-func textIfSet(limit int64) string {
-	if limit == 0 {
-		return ""
-	}
-	return strconv.FormatInt(limit, 10)
-}
-
-func starterPlan() *Plan {
-	return &Plan{
-		Name: StarterPlan, MonthlyClaims: 10_000, RequestsPerSecond: 20, MaxTTLMs: 7 * dayMs, MaxBodyBytes: 64 << 10,
-	}
-}
-
-var unlimited = Plan{Name: UnlimitedPlan}
-
-// Plan returns the plan with that name, or nil.
-func (d *Directory) Plan(name string) *Plan {
-	if name == UnlimitedPlan {
-		p := unlimited
-		return &p
-	}
-	return d.keptPlan(name)
-}
-
-// keptPlan returns the stored plan with that name, or nil. UnlimitedPlan is not stored, so keptPlan returns nil for its
-// name.
-func (d *Directory) keptPlan(name string) *Plan {
-	if at, found := d.planAt(name); found {
-		return d.plans[at]
-	}
-	return nil
-}
-
-// planAt returns the index of the plan with that name, or where to insert it.
-func (d *Directory) planAt(name string) (at int, found bool) {
-	return slices.BinarySearchFunc(d.plans, name, func(p *Plan, name string) int { return strings.Compare(p.Name, name) })
-}
-
-// setPlan adds or replaces a plan. The directory must not be visible to readers yet.
-func (d *Directory) setPlan(p *Plan) {
-	at, found := d.planAt(p.Name)
-	if found {
-		d.plans[at] = p
-	} else {
-		d.plans = slices.Insert(d.plans, at, p)
-	}
-}
-
-// PlanOf returns a tenant's plan. It is never nil.
-func (d *Directory) PlanOf(t *Tenant) *Plan {
-	if p := d.keptPlan(t.Plan); p != nil {
-		return p
-	}
-	return &unlimited
-}
-
-// Plans returns all plans, UnlimitedPlan first and the others by name.
-func (d *Directory) Plans() []*Plan {
-	return slices.Concat([]*Plan{d.Plan(UnlimitedPlan)}, d.plans)
-}
-
-// MonthlyClaims returns how many claims per month a tenant is granted: its own limit, or else that of its plan. 0 means no
-// limit.
-func (d *Directory) MonthlyClaims(t *Tenant) int64 {
-	if t.MonthlyClaims > 0 || t.Plan == "" {
-		return t.MonthlyClaims
-	}
-	return d.PlanOf(t).MonthlyClaims
-}
-
-// planReference returns the value of Tenant.Plan for a plan's name.
-func planReference(name string) string {
-	if name == UnlimitedPlan {
-		return ""
-	}
-	return name
-}
-
-func (d *Directory) hasPlan(name string) bool {
-	return planReference(name) == "" || d.keptPlan(name) != nil
 }
 
 func (s *Snapshot) writePlans(w *snapshot.Writer) error {

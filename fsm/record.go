@@ -9,6 +9,38 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
+// These types, and the limits below, come from package store, and are repeated here for other packages. The limits are
+// checked when a command is decoded, so that no entry in the log can exceed them. The HTTP API checks them earlier, and its
+// error names the invalid field.
+type (
+	// TenantID is the small number by which the state machine identifies a tenant internally. 0 is no tenant.
+	TenantID = store.TenantID
+	// RecordID identifies a record within one tenant.
+	RecordID = store.RecordID
+	// Token proves that a caller holds a lock.
+	Token = store.Token
+	// Record is a completed record.
+	Record = store.Record
+	// LockCursor is a position in a listing of locks.
+	LockCursor = store.LockCursor
+)
+
+// See package store.
+const (
+	MaxTenants          = store.MaxTenants
+	MaxScopeBytes       = store.MaxScopeBytes
+	MaxKeyBytes         = store.MaxKeyBytes
+	MaxOwnerBytes       = store.MaxOwnerBytes
+	OwnerPrefixBytes    = store.OwnerPrefixBytes
+	MaxFingerprintBytes = store.MaxFingerprintBytes
+	MaxHeadersBytes     = store.MaxHeadersBytes
+	MaxBodyBytes        = store.MaxBodyBytes
+	MinStatus           = store.MinStatus
+	MaxStatus           = store.MaxStatus
+	NeverMs             = store.NeverMs
+	maxInstantMs        = store.MaxInstantMs
+)
+
 // Limits of a lock's lease, and of the TTL of locks and records.
 const (
 	MinLeaseMs = 1_000
@@ -31,12 +63,6 @@ func (m *Machine) held(key store.Key) (store.Lock, bool) {
 		return store.Lock{}, false
 	}
 	return l, true
-}
-
-// storeKey encodes id as a key of the store. The key uses the machine's buffer, so the next call overwrites it.
-func (m *Machine) storeKey(id idView) store.Key {
-	m.keyBuf = store.AppendKey(m.keyBuf[:0], id.tenant, id.scope, id.key)
-	return m.hasher.Key(m.keyBuf)
 }
 
 // ViewAt returns what View will return at nowMs if no other entry is applied before. nowMs may be ahead of the cluster
@@ -100,6 +126,17 @@ func (m *Machine) peek(id RecordID) View {
 	return v
 }
 
+// EndsAt reports whether the lease or the TTL of a record ends at exactly ms. It also finds a record that has expired and
+// is not removed yet. Several calls may run at once.
+func (m *Machine) EndsAt(id RecordID, ms int64) bool {
+	key := m.hasher.Key(appendStoreKey(make([]byte, 0, 128), id))
+	if m.records.Has(key, ms-1) && !m.records.Has(key, ms) {
+		return true
+	}
+	held, found := m.locks.Get(key)
+	return found && (held.LeaseEndMs == ms || held.ExpiresAtMs() == ms)
+}
+
 func leaseEnd(nowMs, leaseMs int64) int64 {
 	if leaseMs == NeverMs {
 		return NeverMs
@@ -113,6 +150,17 @@ func (d *decoder) lease() int64 {
 		d.fail("lease")
 	}
 	return v
+}
+
+// storeKey encodes id as a key of the store. The key uses the machine's buffer, so the next call overwrites it.
+func (m *Machine) storeKey(id idView) store.Key {
+	m.keyBuf = store.AppendKey(m.keyBuf[:0], id.tenant, id.scope, id.key)
+	return m.hasher.Key(m.keyBuf)
+}
+
+// appendStoreKey appends the store key of id.
+func appendStoreKey(b []byte, id RecordID) []byte {
+	return store.AppendKey(b, id.Tenant, id.Scope, id.Key)
 }
 
 func appendRecordID(b []byte, id RecordID) []byte {

@@ -3,8 +3,10 @@ package fsm
 import (
 	"cmp"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"slices"
+	"strings"
 
 	"github.com/syllecta/syllecta/snapshot"
 )
@@ -124,6 +126,186 @@ func (d *Directory) OpenLinks(of TenantID, nowMs int64) (open []Session) {
 	return open
 }
 
+// ActionUseLink is the action that the audit log shows when a person has signed in with a link.
+const ActionUseLink = "link.use"
+
+// PutSession advances a Backoffice session, or the sign-in link that begins it, to a later SessionState. The outcome is
+// Conflict if the session has already reached that state, or has ended. The command succeeds even if the tenant's list of
+// sessions is full; see withFreeSlot. From Level5 on, PutSession replaces UseLink.
+type PutSession struct{ Session Session }
+
+func (PutSession) commandType() CommandType { return TypePutSession }
+
+// RequiredLevel is the feature level that the command needs.
+func (c PutSession) RequiredLevel() uint32 { return max(Level5, c.Session.Scopes.RequiredLevel()) }
+
+func (c PutSession) appendPayload(b []byte) []byte { return appendSession(b, &c.Session) }
+
+func decodePutSession(d *decoder) Command {
+	c := PutSession{d.session()}
+	if c.Session.ID == "" {
+		d.fail("session id")
+	}
+	d.checkScopesVersion(c.Session.Scopes)
+	return c
+}
+
+func (c PutSession) apply(m *Machine) Result {
+	if !m.directory.HasLevel(Level5) { // A snapshot of a lower level would lose the session.
+		return Result{Outcome: NotFound}
+	}
+	s := c.Session
+	now := m.wallMs()
+	table := m.directory.sessions.at(now)
+	isLink := s.State != SignedOut
+	if table.ended(s.Tenant, s.ID, isLink, s.MadeAtMs) {
+		return Result{Outcome: Conflict}
+	}
+	if s.State == LinkUsed && m.directory.usedBeforeLevel5(s.ID, now) {
+		return Result{Outcome: Conflict}
+	}
+
+	list := slices.Clone(table.of(s.Tenant))
+	if i := slices.IndexFunc(list, func(old keptSession) bool { return old.ID == s.ID }); i >= 0 {
+		if list[i].State >= s.State {
+			return Result{Outcome: Conflict}
+		}
+		s.MadeAtMs = cmp.Or(list[i].MadeAtMs, s.MadeAtMs)
+		s.EndsAtMs = cmp.Or(s.EndsAtMs, list[i].EndsAtMs)
+		list = slices.Delete(list, i, i+1)
+	}
+	list = append(withFreeSlot(list, now), keptSession{s, now})
+	if i, found := table.search(s.Tenant); found {
+		table[i] = list
+	} else {
+		table = slices.Insert(table, i, list)
+	}
+
+	d := m.directory.clone()
+	d.sessions = table
+	m.directory = d
+	return Result{Outcome: OK}
+}
+
+func (d *Directory) usedBeforeLevel5(id string, nowMs int64) bool {
+	return slices.ContainsFunc(d.usedLinks, func(l usedLink) bool { return l.id == id && nowMs < l.endsAtMs })
+}
+
+// audit records what happens to sign-in links. It does not record sign-outs, and sign-ins with an API key are not recorded
+// either. Otherwise the holder of any API key could fill the audit log by signing in and out.
+func (c PutSession) audit(_, after *Directory, _ *Result) subject {
+	s := &c.Session
+	fields := []field{{"name", s.Name}}
+	if t := after.Tenant(s.Tenant); t != nil {
+		fields = append(fields, field{"tenant", t.PublicID})
+	}
+	ends := field{"endsAt", instantText(s.EndsAtMs)}
+	switch s.State {
+	case LinkMade:
+		scopes := field{"scopes", strings.Join(s.Scopes.Names(), " ")}
+		return subject{"link.create", s.ID, compare(nil, append(fields, scopes, ends))}
+	case LinkUsed:
+		return subject{ActionUseLink, s.ID, compare(nil, append(fields, ends))}
+	case LinkRevoked:
+		return subject{"link.revoke", s.ID, compare(nil, append(fields, field{"revoked", "true"}))}
+	default:
+		return subject{}
+	}
+}
+
+// ownAudit returns how many bytes a day the tenant's own API keys may add to the audit log before this command is refused.
+// Revocations get a higher limit, so that a tenant can still revoke links when its other changes are refused. But they do
+// need a limit, because an API key can revoke made-up link ids, and each revocation adds an audit entry.
+func (c PutSession) ownAudit() (TenantID, int64) {
+	switch c.Session.State {
+	case SignedOut:
+		return c.Session.Tenant, math.MaxInt64
+	case LinkRevoked:
+		return c.Session.Tenant, 2 * MaxOwnAuditBytesPerDay
+	default:
+		return c.Session.Tenant, MaxOwnAuditBytesPerDay
+	}
+}
+
+// MaxUsedLinks limits how many sign-in links are remembered as used. A used link is forgotten once it has expired.
+const MaxUsedLinks = 10_000
+
+// MaxUsedLinksOfTenant limits the used links of one tenant, so that one tenant cannot use up MaxUsedLinks and keep other
+// tenants from signing in.
+const MaxUsedLinksOfTenant = 1_000
+
+// UseLink marks a sign-in link of the Backoffice as used, so that the link works only once in the whole cluster. If the link
+// was used before, the outcome is Conflict. Nodes propose UseLink only below Level5. From Level5 on, they propose PutSession
+// instead.
+type UseLink struct {
+	ID     string   // 1…MaxNameBytes
+	Tenant TenantID // the tenant whose pages the link opens; 0 for the admin's pages
+	Name   string   // who the link is for; 0…MaxNameBytes
+	// EndsAtMs is when the link expires, as a wall-clock time in Unix milliseconds.
+	EndsAtMs int64
+}
+
+// usedLink is a sign-in link that must not work again.
+type usedLink struct {
+	id       string
+	tenant   TenantID // 0 for the admin
+	endsAtMs int64
+}
+
+func (UseLink) commandType() CommandType { return TypeUseLink }
+
+func (c UseLink) appendPayload(b []byte) []byte {
+	b = appendString(b, c.ID)
+	b = binary.AppendVarint(b, int64(c.Tenant))
+	b = appendString(b, c.Name)
+	return binary.AppendVarint(b, c.EndsAtMs)
+}
+
+func decodeUseLink(d *decoder) Command {
+	return UseLink{
+		ID:       d.string(1, MaxNameBytes, "link id"),
+		Tenant:   TenantID(d.integer(0, MaxTenants, "tenant")),
+		Name:     d.string(0, MaxNameBytes, "name"),
+		EndsAtMs: d.integer(0, MaxTimestampMs, "end"),
+	}
+}
+
+func (c UseLink) apply(m *Machine) Result {
+	now := m.wallMs()
+	links := slices.DeleteFunc(slices.Clone(m.directory.usedLinks), func(l usedLink) bool { return l.endsAtMs <= now })
+	ofTenant := 0
+	for _, l := range links {
+		if l.tenant == c.Tenant {
+			ofTenant++
+		}
+	}
+	switch {
+	case c.EndsAtMs <= now:
+		return Result{Outcome: NotFound}
+	case slices.ContainsFunc(links, func(l usedLink) bool { return l.id == c.ID }):
+		return Result{Outcome: Conflict}
+	case len(links) >= MaxUsedLinks:
+		return Result{Outcome: LimitReached, Limit: MaxUsedLinks}
+	case c.Tenant != 0 && ofTenant >= MaxUsedLinksOfTenant:
+		return Result{Outcome: LimitReached, Limit: MaxUsedLinksOfTenant}
+	}
+
+	d := m.directory.clone()
+	d.usedLinks = append(links, usedLink{c.ID, c.Tenant, c.EndsAtMs})
+	m.directory = d
+	return Result{Outcome: OK}
+}
+
+func (c UseLink) audit(_, after *Directory, _ *Result) subject {
+	fields := []field{{"name", c.Name}}
+	if t := after.Tenant(c.Tenant); t != nil {
+		fields = append(fields, field{"tenant", t.PublicID})
+	}
+	return subject{ActionUseLink, c.ID, compare(nil, append(fields, field{"endsAt", instantText(c.EndsAtMs)}))}
+}
+
+func (c UseLink) ownAudit() (TenantID, int64) { return c.Tenant, MaxOwnAuditBytesPerDay }
+
 // withFreeSlot returns a tenant's list with space for one more session. It may modify the slice that it is given.
 //
 // If the list is full, withFreeSlot evicts the entry of an unused link, because such a link stays valid without its entry. If
@@ -197,4 +379,31 @@ func (s *sectionReader) readSession(d *decoder) error {
 		d.fail("number or order of sessions")
 	}
 	return d.finish()
+}
+
+func (s *Snapshot) writeLinks(w *snapshot.Writer) error {
+	for _, l := range s.directory.usedLinks {
+		b := binary.AppendVarint(appendString(nil, l.id), int64(l.tenant))
+		if err := w.Append(binary.AppendVarint(b, l.endsAtMs)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *sectionReader) readLink(d *decoder) error {
+	l := usedLink{
+		id:       d.string(1, MaxNameBytes, "link id"),
+		tenant:   TenantID(d.integer(0, MaxTenants, "tenant")),
+		endsAtMs: d.integer(0, MaxTimestampMs, "end"),
+	}
+	if err := d.finish(); err != nil {
+		return err
+	}
+	links := &s.m.directory.usedLinks
+	if len(*links) >= MaxUsedLinks || slices.ContainsFunc(*links, func(other usedLink) bool { return other.id == l.id }) {
+		return fmt.Errorf("%w: duplicate used link, or too many used links", ErrMalformed)
+	}
+	*links = append(*links, l)
+	return nil
 }

@@ -66,36 +66,6 @@ func (d *Directory) TenantByName(name string) *Tenant {
 	return nil
 }
 
-func tenantFields(t *Tenant) []field {
-	if t == nil {
-		return nil
-	}
-	status := "active"
-	if t.Suspended {
-		status = "suspended"
-	}
-	// The value of auditKeys stays empty if the tenant does not hash keys, so that audit entries omit this field. Older
-	// releases do not know the field, and all releases must write the same audit entries for such a tenant.
-	auditKeys := ""
-	if t.HashAuditKeys {
-		auditKeys = "hashed"
-	}
-	return []field{{"slug", t.Slug}, {"name", t.Name}, {"plan", t.PlanName()}, {"status", status},
-		{"monthlyClaims", strconv.FormatInt(t.MonthlyClaims, 10)}, {"payloadPolicy", t.PayloadPolicy.String()},
-		{"auditKeys", auditKeys}}
-}
-
-// setTenant adds or replaces a tenant. The directory must not be visible to readers yet.
-func (d *Directory) setTenant(t *Tenant) {
-	if int(t.ID) > len(d.tenants) {
-		d.tenants = append(d.tenants, t)
-	} else {
-		d.tenants[t.ID-1] = t
-	}
-	d.byName[t.Slug] = t
-	d.byName[t.PublicID] = t
-}
-
 // PayloadPolicy says how much of an event's payload is kept after its delivery. Values are part of the log format.
 type PayloadPolicy uint8
 
@@ -120,14 +90,6 @@ func (p PayloadPolicy) KeepsWhole() bool {
 	return p == PayloadRawDebugWindow || p == PayloadReplayWindow
 }
 
-func (d *decoder) payloadPolicy() PayloadPolicy {
-	end := payloadPolicyEnd
-	if d.version < Level6 {
-		end = PayloadReplayWindow
-	}
-	return PayloadPolicy(d.small(0, byte(end), "payload policy"))
-}
-
 func (p PayloadPolicy) String() string {
 	if p >= payloadPolicyEnd {
 		return "unknown"
@@ -143,6 +105,245 @@ func PayloadPolicyNamed(name string) (p PayloadPolicy, ok bool) {
 		}
 	}
 	return 0, false
+}
+
+// CreateTenant adds a tenant.
+type CreateTenant struct {
+	PublicID string // chosen at random by the proposer, "ten_…"
+	Slug     string // [a-z0-9-], 1…MaxSlugBytes, unique until the tenant is deleted
+	Name     string // 0…MaxNameBytes
+	// MonthlyClaims limits the locks granted per calendar month (UTC); 0 means that the plan's limit counts.
+	MonthlyClaims int64
+	// Plan names the tenant's plan; "" is UnlimitedPlan.
+	Plan string
+	// If SetPayloadPolicy is true, the tenant gets the policy in the field PayloadPolicy instead of the default policy. That
+	// needs Level6.
+	SetPayloadPolicy bool
+	PayloadPolicy    PayloadPolicy
+}
+
+func (CreateTenant) commandType() CommandType { return TypeCreateTenant }
+
+// RequiredLevel is the feature level that the command needs.
+func (c CreateTenant) RequiredLevel() uint32 {
+	if c.SetPayloadPolicy {
+		return Level6
+	}
+	return 1
+}
+
+func (c CreateTenant) appendPayload(b []byte) []byte {
+	b = appendString(b, c.PublicID)
+	b = appendString(b, c.Slug)
+	b = appendString(b, c.Name)
+	b = binary.AppendVarint(b, c.MonthlyClaims)
+	b = appendString(b, c.Plan)
+	if c.RequiredLevel() >= Level6 {
+		b = append(b, byte(c.PayloadPolicy))
+	}
+	return b
+}
+
+func decodeCreateTenant(d *decoder) Command {
+	c := CreateTenant{
+		PublicID:      d.string(1, MaxNameBytes, "tenant id"),
+		Slug:          d.string(1, MaxSlugBytes, "slug"),
+		Name:          d.string(0, MaxNameBytes, "name"),
+		MonthlyClaims: d.integer(0, math.MaxInt64, "monthly claims"),
+		Plan:          d.string(0, MaxSlugBytes, "plan"),
+	}
+	if d.version >= Level6 {
+		c.SetPayloadPolicy = true
+		c.PayloadPolicy = d.payloadPolicy()
+	}
+	return c
+}
+
+func (c CreateTenant) apply(m *Machine) Result {
+	d := m.directory
+	if d.byName[c.Slug] != nil || d.byName[c.PublicID] != nil {
+		return Result{Outcome: Conflict}
+	}
+	if !d.hasPlan(c.Plan) {
+		return Result{Outcome: NotFound}
+	}
+	if len(d.tenants) >= MaxTenants {
+		return Result{Outcome: LimitReached, Limit: MaxTenants}
+	}
+
+	t := &Tenant{
+		ID:            TenantID(len(d.tenants) + 1),
+		PublicID:      c.PublicID,
+		Slug:          c.Slug,
+		Name:          c.Name,
+		MonthlyClaims: c.MonthlyClaims,
+		CreatedAtMs:   m.wallMs(),
+		Plan:          planReference(c.Plan),
+	}
+	if d.HasLevel(Level6) {
+		t.PayloadPolicy = PayloadReplayWindow
+		t.HashAuditKeys = true
+		if c.SetPayloadPolicy {
+			t.PayloadPolicy = c.PayloadPolicy
+		}
+	}
+
+	d = d.clone()
+	d.setTenant(t)
+	m.directory = d
+	return Result{Outcome: TenantCreated, Tenant: t}
+}
+
+func (c CreateTenant) audit(_, _ *Directory, r *Result) subject {
+	return subject{"tenant.create", c.PublicID, compare(nil, tenantFields(r.Tenant))}
+}
+
+// UpdateTenant changes the fields whose Set flag is true.
+type UpdateTenant struct {
+	Tenant           TenantID
+	SetName          bool
+	Name             string
+	SetMonthlyClaims bool
+	MonthlyClaims    int64
+	SetPlan          bool
+	Plan             string // "" is UnlimitedPlan
+	SetSuspended     bool
+	Suspended        bool
+	SetPayloadPolicy bool
+	PayloadPolicy    PayloadPolicy
+	SetHashAuditKeys bool // needs Level6
+	HashAuditKeys    bool
+}
+
+func (UpdateTenant) commandType() CommandType { return TypeUpdateTenant }
+
+// RequiredLevel is the feature level that the command needs.
+func (c UpdateTenant) RequiredLevel() uint32 {
+	if c.PayloadPolicy == PayloadReplayWindow || c.SetHashAuditKeys {
+		return Level6
+	}
+	return 1
+}
+
+func (c UpdateTenant) appendPayload(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(c.Tenant))
+	b = appendBool(b, c.SetName)
+	b = appendString(b, c.Name)
+	b = appendBool(b, c.SetMonthlyClaims)
+	b = binary.AppendVarint(b, c.MonthlyClaims)
+	b = appendBool(b, c.SetPlan)
+	b = appendString(b, c.Plan)
+	b = appendBool(b, c.SetSuspended)
+	b = appendBool(b, c.Suspended)
+	b = appendBool(b, c.SetPayloadPolicy)
+	b = append(b, byte(c.PayloadPolicy))
+	if c.RequiredLevel() >= Level6 {
+		b = appendBool(appendBool(b, c.SetHashAuditKeys), c.HashAuditKeys)
+	}
+	return b
+}
+
+func decodeUpdateTenant(d *decoder) Command {
+	c := UpdateTenant{
+		Tenant:           d.tenant(),
+		SetName:          d.bool("set name"),
+		Name:             d.string(0, MaxNameBytes, "name"),
+		SetMonthlyClaims: d.bool("set monthly claims"),
+		MonthlyClaims:    d.integer(0, math.MaxInt64, "monthly claims"),
+		SetPlan:          d.bool("set plan"),
+		Plan:             d.string(0, MaxSlugBytes, "plan"),
+		SetSuspended:     d.bool("set suspended"),
+		Suspended:        d.bool("suspended"),
+		SetPayloadPolicy: d.bool("set payload policy"),
+		PayloadPolicy:    d.payloadPolicy(),
+	}
+	if d.version >= Level6 {
+		c.SetHashAuditKeys = d.bool("set hash audit keys")
+		c.HashAuditKeys = d.bool("hash audit keys")
+	}
+	if d.version >= Level6 && c.RequiredLevel() < Level6 {
+		d.fail("no field for this version")
+	}
+	return c
+}
+
+func (c UpdateTenant) apply(m *Machine) Result {
+	old := m.directory.Tenant(c.Tenant)
+	unknownPlan := c.SetPlan && !m.directory.hasPlan(c.Plan)
+	if old == nil || unknownPlan || !m.directory.HasLevel(c.RequiredLevel()) {
+		return Result{Outcome: NotFound}
+	}
+
+	t := *old
+	if c.SetName {
+		t.Name = c.Name
+	}
+	if c.SetMonthlyClaims {
+		t.MonthlyClaims = c.MonthlyClaims
+	}
+	if c.SetPlan {
+		t.Plan = planReference(c.Plan)
+	}
+	if c.SetSuspended {
+		t.Suspended = c.Suspended
+		m.events.changes++ // resuming the tenant may make its waiting events due
+	}
+	if c.SetPayloadPolicy {
+		t.PayloadPolicy = c.PayloadPolicy
+	}
+	if c.SetHashAuditKeys {
+		t.HashAuditKeys = c.HashAuditKeys
+	}
+
+	d := m.directory.clone()
+	d.setTenant(&t)
+	m.directory = d
+	return Result{Outcome: OK, Tenant: &t}
+}
+
+func (c UpdateTenant) audit(before, _ *Directory, r *Result) subject {
+	return subject{"tenant.update", r.Tenant.PublicID,
+		compare(tenantFields(before.Tenant(c.Tenant)), tenantFields(r.Tenant))}
+}
+
+func (c UpdateTenant) ownAudit() (TenantID, int64) { return c.Tenant, MaxOwnAuditBytesPerDay }
+
+// setTenant adds or replaces a tenant. The directory must not be visible to readers yet.
+func (d *Directory) setTenant(t *Tenant) {
+	if int(t.ID) > len(d.tenants) {
+		d.tenants = append(d.tenants, t)
+	} else {
+		d.tenants[t.ID-1] = t
+	}
+	d.byName[t.Slug] = t
+	d.byName[t.PublicID] = t
+}
+
+func tenantFields(t *Tenant) []field {
+	if t == nil {
+		return nil
+	}
+	status := "active"
+	if t.Suspended {
+		status = "suspended"
+	}
+	// The value of auditKeys stays empty if the tenant does not hash keys, so that audit entries omit this field. Older
+	// releases do not know the field, and all releases must write the same audit entries for such a tenant.
+	auditKeys := ""
+	if t.HashAuditKeys {
+		auditKeys = "hashed"
+	}
+	return []field{{"slug", t.Slug}, {"name", t.Name}, {"plan", t.PlanName()}, {"status", status},
+		{"monthlyClaims", strconv.FormatInt(t.MonthlyClaims, 10)}, {"payloadPolicy", t.PayloadPolicy.String()},
+		{"auditKeys", auditKeys}}
+}
+
+func (d *decoder) payloadPolicy() PayloadPolicy {
+	end := payloadPolicyEnd
+	if d.version < Level6 {
+		end = PayloadReplayWindow
+	}
+	return PayloadPolicy(d.small(0, byte(end), "payload policy"))
 }
 
 func encodeTenant(t *Tenant) []byte {

@@ -1,8 +1,6 @@
 package fsm
 
-import (
-	"testing"
-)
+import "testing"
 
 // TestRecoverState: a recovered cluster keeps its data, has another id, other members and higher fences, and an entry
 // in its audit log.

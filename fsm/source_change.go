@@ -243,3 +243,86 @@ func (c PutSource) audit(before, after *Directory, r *Result) subject {
 }
 
 func (c PutSource) ownAudit() (TenantID, int64) { return c.Source.Tenant, MaxOwnAuditBytesPerDay }
+
+// DeleteSource removes a source with all its destinations. If PublicID names one of a source's additional destinations, it
+// removes only that destination. The outcome is Conflict if a destination to be removed still has events that were neither
+// delivered nor ignored. Delivered and ignored events stay after the removal.
+type DeleteSource struct {
+	Tenant   TenantID
+	PublicID string
+}
+
+func (DeleteSource) commandType() CommandType { return TypeDeleteSource }
+
+func (c DeleteSource) appendPayload(b []byte) []byte {
+	b = binary.AppendUvarint(b, uint64(c.Tenant))
+	return appendString(b, c.PublicID)
+}
+
+func decodeDeleteSource(d *decoder) Command {
+	return DeleteSource{Tenant: d.tenant(), PublicID: d.string(1, MaxNameBytes, "source id")}
+}
+
+func (c DeleteSource) apply(m *Machine) Result {
+	d := m.directory
+	s := d.Source(c.Tenant, c.PublicID)
+	if s == nil {
+		return Result{Outcome: NotFound}
+	}
+	waiting := int64(len(d.TemporaryDestinations(s))) // the proposer removes these first
+	for _, one := range d.Destinations(s) {
+		waiting += m.events.waiting(one.ID)
+	}
+	if waiting > 0 {
+		return Result{Outcome: Conflict, Source: s, Count: waiting}
+	}
+	m.removeSource(s)
+	return Result{Outcome: OK, Existed: true, Source: s}
+}
+
+func (c DeleteSource) audit(before, _ *Directory, r *Result) subject {
+	deleted := sourceFields(before, before.Source(c.Tenant, c.PublicID))
+	return subject{r.Source.auditKind() + ".delete", c.PublicID, compare(deleted, nil)}
+}
+
+func (c DeleteSource) ownAudit() (TenantID, int64) { return c.Tenant, MaxOwnAuditBytesPerDay }
+
+// ForceDelete deletes a destination even if it has undelivered events (queued, held or failed ones). It does not apply to a
+// source's first destination, or to a temporary one.
+//
+// One command marks up to MaxEventsPerCommand of these events as ignored, and removes the destination if no undelivered
+// events remain. If some remain, the outcome is EventsChanged, and the caller proposes the command again.
+type ForceDelete DeleteSource
+
+func (ForceDelete) commandType() CommandType { return TypeForceDelete }
+
+// RequiredLevel is the feature level that the command needs.
+func (ForceDelete) RequiredLevel() uint32 { return Level7 }
+
+func (c ForceDelete) appendPayload(b []byte) []byte { return DeleteSource(c).appendPayload(b) }
+
+func decodeForceDelete(d *decoder) Command { return ForceDelete(decodeDeleteSource(d).(DeleteSource)) }
+
+func (c ForceDelete) apply(m *Machine) Result {
+	s := m.directory.Source(c.Tenant, c.PublicID)
+	if s == nil || s.Parent == "" || s.Temporary() {
+		return Result{Outcome: NotFound}
+	}
+	r := m.ignore(c.Tenant, m.events.firstWaiting(s.ID, MaxEventsPerCommand))
+	if m.events.waiting(s.ID) == 0 {
+		m.removeSource(s)
+		r.Outcome = OK
+	}
+	return r
+}
+
+func (c ForceDelete) audit(before, _ *Directory, r *Result) subject {
+	ignored := AuditChange{Member: "events", After: strconv.FormatInt(r.Count, 10)}
+	if r.Outcome == EventsChanged {
+		return subject{"event.ignore", c.PublicID, []AuditChange{ignored}}
+	}
+	deleted := sourceFields(before, before.Source(c.Tenant, c.PublicID))
+	return subject{"destination.delete", c.PublicID, append(compare(deleted, nil), ignored)}
+}
+
+func (c ForceDelete) ownAudit() (TenantID, int64) { return c.Tenant, MaxOwnAuditBytesPerDay }
