@@ -6,9 +6,9 @@
 // order of a map reach a result. Time comes from the timestamp that the leader writes into each entry. The proposer draws
 // tokens and ids, and sends them in the command. TestPurity refuses imports and calls that would break this.
 //
-// Each command has a file, <subject>_<verb>.go, with its fields, limits, encoding, rule and audit entry. The table in
-// command.go lists all commands. Each kind of state has a file with its type, its limits and its section of a snapshot. The
-// table in snapshot.go lists all sections.
+// Each kind of state has a file, such as plan.go, with its type, its limits, its commands and its section of a snapshot. A large
+// subject has further files, <subject>_<job>.go, such as record_claim.go. A command's fields, limits, encoding, rule and audit
+// entry stand together. The table in command.go lists all commands, and the table in snapshot.go lists all sections.
 //
 // Commands do not call each other. Code that several commands need is in the file for the state that it works on. Three
 // commands are exceptions:

@@ -144,7 +144,7 @@ func (m *Machine) expendable(e *Event) func(yield func(*Event) bool) {
 // payloads of webhooks that are newer than its copies. The oldest payloads are evicted first, so such a replay never evicts
 // a payload that it still needs.
 //
-// event_history.go describes the order from Level8 on.
+// nextOfHistory decides the order from Level8 on.
 
 // newerThan orders events by the arrival of their webhooks.
 func (e *Event) newerThan(other *Event) bool {

@@ -9,7 +9,7 @@ import (
 	"github.com/syllecta/syllecta/snapshot"
 )
 
-// These types, and the limits below, come from package store, and are repeated here for other packages. The limits are
+// These types, and the next block of limits, come from package store, and are repeated here for other packages. The limits are
 // checked when a command is decoded, so that no entry in the log can exceed them. The HTTP API checks them earlier, and its
 // error names the invalid field.
 type (
