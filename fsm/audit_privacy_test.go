@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestAuditKeysAreHashed(t *testing.T) {
@@ -24,9 +26,10 @@ func TestAuditKeysAreHashed(t *testing.T) {
 		j.m = mustRestore(t, written(t, j.m.Snapshot()))
 		entries, d := entriesOf(j.m), j.m.Directory()
 		for _, e := range entries[len(entries)-2:] {
-			if strings.Contains(fmt.Sprint(e), personal) != plain || !d.NamesKey(&e, personal) || d.NamesKey(&e, "users") {
-				t.Errorf("tenant %d has the entry %+v", tenant, e)
-			}
+			what := fmt.Sprintf("tenant %d, entry %+v", tenant, e)
+			assert.Equal(t, what+": shows the key", strings.Contains(fmt.Sprint(e), personal), plain)
+			assert.Equal(t, what+": NamesKey of the key", d.NamesKey(&e, personal), true)
+			assert.Equal(t, what+": NamesKey of the scope", d.NamesKey(&e, "users"), false)
 		}
 		return entries[len(entries)-1].Changes[1].Before
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -214,9 +215,12 @@ func TestAuditOfRecords(t *testing.T) {
 		{Action: "record.complete", Changes: []AuditChange{{"scope", "", done.ID.Scope}, {"key", "", "k"}, {"status", "", "201"}}},
 		{Action: "record.delete", Changes: []AuditChange{{"scope", done.ID.Scope, ""}, {"key", "k", ""}}},
 	} {
-		if e := got[i]; e.By != ada || e.Tenant != "ten_1" || e.Target != "ten_1" || e.Action != want.Action || !reflect.DeepEqual(e.Changes, want.Changes) {
-			t.Errorf("got %+v, want %+v", e, want)
-		}
+		e := got[i]
+		assert.Equal(t, want.Action+": actor", e.By, ada)
+		assert.Equal(t, want.Action+": tenant", e.Tenant, "ten_1")
+		assert.Equal(t, want.Action+": target", e.Target, "ten_1")
+		assert.Equal(t, want.Action+": action", e.Action, want.Action)
+		assert.DeepEqual(t, want.Action+": changes", e.Changes, want.Changes)
 	}
 }
 
@@ -237,8 +241,11 @@ func TestAuditLogPages(t *testing.T) {
 		{0, -1, 0, 0}, {0, int(n), 0, n},
 	} {
 		got, total := m.AuditLog(tt.after, tt.limit)
-		if want := all[tt.from:tt.to]; total != n || len(got) != len(want) || len(got) > 0 && !reflect.DeepEqual(got, want) {
-			t.Errorf("%d after %d: %d of %d", tt.limit, tt.after, len(got), total)
+		want := all[tt.from:tt.to]
+		what := fmt.Sprintf("%d after %d", tt.limit, tt.after)
+		assert.Equal(t, what+": total", total, n)
+		if assert.Equal(t, what+": number of entries", len(got), len(want)) && len(got) > 0 {
+			assert.DeepEqual(t, what+": entries", got, want)
 		}
 	}
 }
@@ -405,9 +412,11 @@ func TestAuditOfEvictedKeys(t *testing.T) {
 		r := j.apply(noon2026, Audited{ada, CreateKey{Tenant: 1, PublicID: fmt.Sprint("key_", i), Hash: [32]byte{byte(i), 1}}})
 		entries := entriesOf(j.m)
 		last := entries[len(entries)-1]
-		if r.Outcome != KeyCreated || last.Action != "key.create" || last.Target != fmt.Sprint("key_", i) || last.By != ada {
-			t.Fatalf("%+v, audited as %+v", r, last)
-		}
+		id := fmt.Sprint("key_", i)
+		assert.MustEqual(t, id+": outcome", r.Outcome, KeyCreated)
+		assert.MustEqual(t, id+": audited action", last.Action, "key.create")
+		assert.MustEqual(t, id+": audited target", last.Target, id)
+		assert.MustEqual(t, id+": audited actor", last.By, ada)
 		return last
 	}
 	plain := create(0).Changes

@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
+)
 
 // TestRecoverState: a recovered cluster keeps its data, has another id, other members and higher fences, and an entry
 // in its audit log.
@@ -23,9 +27,11 @@ func TestRecoverState(t *testing.T) {
 			t.Fatal("not recovered")
 		}
 		entries, total := j.m.AuditLog(0, 1000)
-		if last := entries[total-4]; last.Action != "cluster.recover" || last.Target != "recovered" || last.Changes[0].Before != old ||
-			last.AtMs != noon2026+dayMs {
-			t.Errorf("the audit log says %+v", last)
+		last := entries[total-4]
+		if assert.Equal(t, "audited action", last.Action, "cluster.recover") {
+			assert.Equal(t, "audited target", last.Target, "recovered")
+			assert.Equal(t, "audited old cluster id", last.Changes[0].Before, old)
+			assert.Equal(t, "audited time", last.AtMs, noon2026+dayMs)
 		}
 	}
 	for _, m := range []*Machine{j.m, mustRestore(t, written(t, j.m.Snapshot()))} {
@@ -35,9 +41,9 @@ func TestRecoverState(t *testing.T) {
 				t.Errorf("%s is %+v", id, x)
 			}
 		}
-		if d.ClusterID != "recovered" || m.Epoch() != r.Epoch || m.Locks() != 1 {
-			t.Errorf("cluster %q, epoch %d, %d locks", d.ClusterID, m.Epoch(), m.Locks())
-		}
+		assert.Equal(t, "cluster id", d.ClusterID, "recovered")
+		assert.Equal(t, "epoch", m.Epoch(), r.Epoch)
+		assert.Equal(t, "locks", m.Locks(), 1)
 	}
 	if m := connected(t).m; !m.Recover(r) || !m.Directory().DeliveriesHeld {
 		t.Error("events are delivered that others may have delivered, or deliver still")

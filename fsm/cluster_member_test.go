@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestAddMember meets a member on disk d, one on an unknown disk, and one that was removed.
@@ -67,8 +69,9 @@ func TestRemoveMember(t *testing.T) {
 		t.Helper()
 		got := j.apply(timestampMs, RemoveMember{id})
 		wantResult(t, name, got, Result{Outcome: OK, Existed: existed, Member: &want})
-		if found := j.m.Directory().Member(id); found == nil || *found != want || !found.Removed() {
-			t.Errorf("%s: found %+v, want %+v", name, found, want)
+		found := j.m.Directory().Member(id)
+		if assert.DeepEqual(t, name+": member", found, &want) {
+			assert.Equal(t, name+": removed", found.Removed(), true)
 		}
 	}
 	remove("a member", noon2026+1, "a", true, a)
@@ -145,9 +148,9 @@ func TestRemovedMembersAreBounded(t *testing.T) {
 	}
 	j.apply(noon2026, RemoveMember{"one above"})
 	after := j.m.Directory()
-	if after.Member("0") != nil || after.Member("1") == nil || len(after.Members()) != MaxRemovedMembers {
-		t.Error("the first that was removed is not the one forgotten")
-	}
+	assert.Equal(t, "the member that was removed first", after.Member("0"), nil)
+	assert.NotEqual(t, "the member that was removed second", after.Member("1"), nil)
+	assert.Equal(t, "members", len(after.Members()), MaxRemovedMembers)
 	if d.Member("0") == nil || d.Member("one above") != nil {
 		t.Error("a Directory handed out before has changed")
 	}

@@ -15,6 +15,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -137,8 +138,17 @@ func TestEntryRoundTrip(t *testing.T) {
 		}
 		b := EncodeEntry(want.TimestampMs, want.BatchID, frames...)
 		got, err := DecodeEntry(b)
-		if err != nil || got.TimestampMs != want.TimestampMs || got.BatchID != want.BatchID || len(got.Commands) != len(cmds) {
-			rt.Fatalf("decoded %+v, %v, want %+v", got, err, want)
+		if err != nil {
+			rt.Fatalf("decoding %+v: %v", want, err)
+		}
+		if got.TimestampMs != want.TimestampMs {
+			rt.Fatalf("timestamp = %d, want %d", got.TimestampMs, want.TimestampMs)
+		}
+		if got.BatchID != want.BatchID {
+			rt.Fatalf("batch id = %x, want %x", got.BatchID, want.BatchID)
+		}
+		if len(got.Commands) != len(cmds) {
+			rt.Fatalf("number of commands = %d, want %d", len(got.Commands), len(cmds))
 		}
 		for i := range cmds {
 			if !reflect.DeepEqual(got.Commands[i], cmds[i]) {
@@ -314,8 +324,9 @@ func TestEntryBounds(t *testing.T) {
 			frames[i] = frame
 		}
 		e, err := DecodeEntry(EncodeEntry(1, BatchID{}, frames...))
-		if !errors.Is(err, want) || err == nil && len(e.Commands) != n {
-			t.Errorf("%d commands: %d decoded, %v, want %v", n, len(e.Commands), err, want)
+		assert.ErrorIs(t, fmt.Sprintf("decoding %d commands", n), err, want)
+		if err == nil {
+			assert.Equal(t, "decoded commands", len(e.Commands), n)
 		}
 	}
 	for timestamp, want := range map[int64]error{
@@ -387,9 +398,10 @@ func TestUnsupported(t *testing.T) {
 		}
 		m := New(testConfig())
 		_, results, err := m.Apply(1, 1, EncodeEntry(noon2026, BatchID{}, Encode(Init{ClusterID: "c"}), frame))
-		if !errors.Is(err, ErrUnsupported) || results != nil || dump(m) != dump(New(testConfig())) {
-			t.Errorf("entry with %s: %v, want it refused whole", name, err)
-		}
+		what := "entry with " + name
+		assert.ErrorIs(t, what, err, ErrUnsupported)
+		assert.DeepEqual(t, what+": results", results, nil)
+		assert.Equal(t, what+": state", dump(m), dump(New(testConfig())))
 	}
 	for _, head := range [][2]byte{{0, 0}, {2, 0}, {255, 0}, {entryVersion, 1}} {
 		entry := EncodeEntry(noon2026, BatchID{})

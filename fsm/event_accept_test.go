@@ -2,9 +2,12 @@ package fsm
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestLargePayloadNeedsLevel5(t *testing.T) {
@@ -17,9 +20,15 @@ func TestLargePayloadNeedsLevel5(t *testing.T) {
 		c.Payload = make([]byte, size)
 		b := Encode(c)
 		got, err := Decode(b)
-		if err != nil || Validate(b) != nil || !reflect.DeepEqual(got, c) || RequiredLevel(c) != level {
-			t.Errorf("%d bytes: level %d, %v", size, RequiredLevel(c), err)
+		what := fmt.Sprintf("%d bytes", size)
+		if !assert.NoError(t, what+": Decode", err) {
+			continue
 		}
+		assert.NoError(t, what+": Validate", Validate(b))
+		if !reflect.DeepEqual(got, c) { // the payload is too large to print
+			t.Errorf("%s: the decoded command differs from the encoded one", what)
+		}
+		assert.Equal(t, what+": required level", RequiredLevel(c), level)
 	}
 	firstVersion := Encode(AcceptEvent{Tenant: 1, Source: 1, Nonce: 1, ProviderID: "i", Payload: make([]byte, MaxEventPayloadBytes+1)})
 	frame, _ := splitFrame(firstVersion)

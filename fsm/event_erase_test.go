@@ -3,6 +3,8 @@ package fsm
 import (
 	"bytes"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const personal = "ada@example.com"
@@ -63,12 +65,12 @@ func TestErasedEventsStayDuplicates(t *testing.T) {
 			inFlight := report(j, e.ID.Seq, DeliverySucceeded)
 			inFlight.SetPayload, inFlight.Form, inFlight.Payload, inFlight.Attempt.Answer = true, PayloadWhole, []byte(personal), personal
 			ids, stored := j.m.stored.of(1, j.m.ClockMs()), j.m.StoredBytes(1)
-			if !j.holdsPersonal() || j.erase(e) != 1 || j.erase(e) != 0 {
-				t.Fatal("the first erasure must change one event, and the second none")
-			}
-			if j.m.stored.of(1, j.m.ClockMs()) != ids || j.m.StoredBytes(1) > stored-int64(len(personal)) || j.m.events.waiting(1) != 0 {
-				t.Errorf("%d bytes are stored, and %d were; %d events wait", j.m.StoredBytes(1), stored, j.m.events.waiting(1))
-			}
+			assert.MustEqual(t, "personal data is stored before the erasure", j.holdsPersonal(), true)
+			assert.MustEqual(t, "events changed by the first erasure", j.erase(e), 1)
+			assert.MustEqual(t, "events changed by the second erasure", j.erase(e), 0)
+			assert.Equal(t, "bytes of the dedupe records", j.m.stored.of(1, j.m.ClockMs()), ids)
+			assert.AtMost(t, "stored bytes", j.m.StoredBytes(1), stored-int64(len(personal)))
+			assert.Equal(t, "waiting events", j.m.events.waiting(1), 0)
 			j.m = mustRestore(t, written(t, j.m.Snapshot()))
 			j.apply(0, aDestination("late"))
 			for _, cmd := range []Command{
@@ -79,8 +81,10 @@ func TestErasedEventsStayDuplicates(t *testing.T) {
 					t.Errorf("%T gave %+v", cmd, r)
 				}
 			}
-			if r := j.apply(0, personalEvent("e", c.eventType, 2)); r.Outcome != EventDuplicate || !r.Event.Erased() || r.Event.Status != c.want {
-				t.Errorf("the resend gave %v, %+v", r.Outcome, r.Event)
+			resend := j.apply(0, personalEvent("e", c.eventType, 2))
+			if assert.Equal(t, "outcome of the resend", resend.Outcome, EventDuplicate) {
+				assert.Equal(t, "erased after the resend", resend.Event.Erased(), true)
+				assert.Equal(t, "status after the resend", resend.Event.Status, c.want)
 			}
 			j.m.removeEvent(j.m.events.find(1, e.ID))
 			if r := j.apply(0, personalEvent("e", c.eventType, 3)); r.Outcome != EventDuplicate || j.holdsPersonal() {
@@ -148,9 +152,9 @@ func TestErasureNeedsLevel6AndItsTenant(t *testing.T) {
 	early := j.erase(e)
 	j.apply(0, toLevel6)
 	j.apply(0, CreateTenant{PublicID: "ten_2", Slug: "other"})
-	if foreign := j.apply(0, EraseEvents{2, []EventID{e.ID}}).Count; early != 0 || foreign != 0 || j.erase(e) != 1 {
-		t.Errorf("level 5 erased %d events, and another tenant %d", early, foreign)
-	}
+	assert.Equal(t, "events erased at level 5", early, 0)
+	assert.Equal(t, "events erased by another tenant", j.apply(0, EraseEvents{2, []EventID{e.ID}}).Count, 0)
+	assert.Equal(t, "events erased by their own tenant", j.erase(e), 1)
 	if entries := entriesOf(j.m); entries[len(entries)-1].Action != "event.erase" {
 		t.Errorf("the audit log ends with %+v", entries[len(entries)-1])
 	}

@@ -1,8 +1,11 @@
 package fsm
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // smallRoom is a room that a test can fill.
@@ -56,8 +59,12 @@ func TestDeliveredEventsStayWithinTheirOwnRoom(t *testing.T) {
 			j.deliver(5)
 			j.pretend(full)
 			j.deliver(20)
-			if got := j.m.Events(EventProcessed); got > want || want == 25 && got != want {
-				t.Errorf("%s, %+v: %d events are kept, want %d", name, plan, got, want)
+			what := fmt.Sprintf("%s, %+v: kept events", name, plan)
+			got := j.m.Events(EventProcessed)
+			if want == 25 {
+				assert.Equal(t, what, got, want)
+			} else {
+				assert.AtMost(t, what, got, want)
 			}
 		}
 	}
@@ -93,9 +100,10 @@ func TestAPlanLimitsAllEvents(t *testing.T) {
 		j := sharedJournal(t, plan, 1)
 		j.deliver(30)
 		queued, r := j.fill(1, 2_000)
-		if len(queued) != 20 || r.Outcome != StorageFull || j.m.Events(EventProcessed) != 0 {
-			t.Fatalf("%+v: after %d events, beside %d delivered ones: %+v", plan, len(queued), j.m.Events(EventProcessed), r)
-		}
+		what := fmt.Sprintf("%+v", plan)
+		assert.MustEqual(t, what+": queued events", len(queued), 20)
+		assert.MustEqual(t, what+": outcome", r.Outcome, StorageFull)
+		assert.MustEqual(t, what+": delivered events", j.m.Events(EventProcessed), 0)
 		for _, e := range queued {
 			j.attempt(e, DeliveryFailed)
 		}
@@ -122,8 +130,7 @@ func TestTheWarningNamesThePlansLimit(t *testing.T) {
 
 func TestLimitsOfEventsNeedLevel5(t *testing.T) {
 	t.Parallel()
-	if RequiredLevel(PutPlan{Plan{MaxEvents: 1}}) != Level5 || RequiredLevel(PutPlan{Plan{MaxEventBytes: 1}}) != Level5 ||
-		RequiredLevel(PutPlan{Plan{MaxStoredBytes: 1}}) != 1 {
-		t.Error("a plan needs the wrong level")
-	}
+	assert.Equal(t, "level for MaxEvents", RequiredLevel(PutPlan{Plan{MaxEvents: 1}}), Level5)
+	assert.Equal(t, "level for MaxEventBytes", RequiredLevel(PutPlan{Plan{MaxEventBytes: 1}}), Level5)
+	assert.Equal(t, "level for MaxStoredBytes", RequiredLevel(PutPlan{Plan{MaxStoredBytes: 1}}), 1)
 }

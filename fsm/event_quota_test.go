@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -71,16 +72,20 @@ func TestDeliveredEventsMakeRoom(t *testing.T) {
 		cmd  Command
 		want Outcome
 	}{{claimBy("a", tok(1)), Granted}, {put, Stored}, {anEvent("new"), EventAccepted}} {
-		if r, stored := j.apply(0, c.cmd), j.m.StoredBytes(1); r.Outcome != c.want || stored > limit || stored < limit-2_000 {
-			t.Errorf("%T: outcome %v, %d bytes stored", c.cmd, r.Outcome, stored)
-		}
+		what := fmt.Sprintf("%T", c.cmd)
+		assert.Equal(t, what+": outcome", j.apply(0, c.cmd).Outcome, c.want)
+		stored := j.m.StoredBytes(1)
+		assert.AtMost(t, what+": stored bytes", stored, limit)
+		assert.AtLeast(t, what+": stored bytes", stored, limit-2_000)
 	}
-	if j.m.Event(1, dead.ID) == nil || eventBySeq(j.m, 2) != nil || eventBySeq(j.m, j.m.acceptedEvents-1) == nil {
-		t.Error("other events than the oldest delivered ones made room")
-	}
-	if _, r := j.fill(1, 10); r.Outcome != StoredBytesExceeded || r.Source != nil || j.m.StoredBytes(1) < limit || j.m.ReclaimableBytes(1) != 0 {
-		t.Errorf("the only source is refused at %d bytes: %+v", j.m.StoredBytes(1), r)
-	}
+	assert.NotEqual(t, "the dead letter", j.m.Event(1, dead.ID), nil)
+	assert.Equal(t, "the oldest delivered event", eventBySeq(j.m, 2), nil)
+	assert.NotEqual(t, "the newest delivered event", eventBySeq(j.m, j.m.acceptedEvents-1), nil)
+	_, refusal := j.fill(1, 10)
+	assert.Equal(t, "the refusal's outcome", refusal.Outcome, StoredBytesExceeded)
+	assert.Equal(t, "the refusal's source", refusal.Source, nil)
+	assert.AtLeast(t, "stored bytes at the refusal", j.m.StoredBytes(1), limit)
+	assert.Equal(t, "reclaimable bytes at the refusal", j.m.ReclaimableBytes(1), 0)
 }
 
 func TestOneCommandMakesBoundedRoom(t *testing.T) {
@@ -113,9 +118,12 @@ func TestASourceUsesOnlyItsShare(t *testing.T) {
 		dead := j.attempt(j.send(2, c.bytes).Event, DeliveryFailed)
 		held := j.attempt(j.send(3, c.bytes).Event, DeliveryDisable)
 		queued, r := j.fill(1, c.bytes)
-		if r.Outcome != c.want || r.Limit != c.limit || r.Source == nil || r.Source.ID != 1 || r.Count != int64(len(queued)) {
-			t.Errorf("%s: the refusal is %+v", name, r)
+		assert.Equal(t, name+": the refusal's outcome", r.Outcome, c.want)
+		assert.Equal(t, name+": the refusal's limit", r.Limit, c.limit)
+		if assert.NotEqual(t, name+": the refusal's source", r.Source, nil) {
+			assert.Equal(t, name+": the refusal's source id", r.Source.ID, 1)
 		}
+		assert.Equal(t, name+": the refusal's count", r.Count, int64(len(queued)))
 		if got := warningsOf(j.m); got != "events.waiting.80_percent" {
 			t.Errorf("%s: warnings are %q", name, got)
 		}

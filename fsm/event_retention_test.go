@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestSweepingIsTheSameAfterARestore has more records expire than one entry removes. A snapshot leaves them out, so a
@@ -92,8 +94,10 @@ func TestReportsBelongToTheirReplay(t *testing.T) {
 	ids := []EventID{late.Event}
 	j.apply(noon2026, IgnoreEvents{Tenant: 1, Events: ids})
 	j.apply(noon2026, ReplayEvents{Tenant: 1, Events: ids, Nonce: "again"})
-	if r := j.apply(noon2026, late); r.Outcome != Conflict || r.Event.Status != EventQueued || r.Event.Attempts != 0 {
-		t.Errorf("the report of an attempt before the replay: %+v, %+v", r, r.Event)
+	stale := j.apply(noon2026, late)
+	if assert.Equal(t, "outcome of a report from before the replay", stale.Outcome, Conflict) {
+		assert.Equal(t, "status after that report", stale.Event.Status, EventQueued)
+		assert.Equal(t, "attempts after that report", stale.Event.Attempts, 0)
 	}
 	late.Attempt.Replay = "again"
 	if r := j.apply(noon2026, late); r.Outcome != AttemptNoted || r.Event.Status != EventProcessed {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -151,9 +152,11 @@ func TestEventsAreReadSparingly(t *testing.T) {
 	}
 	log := j.m.EventLog()
 	defer log.Close()
-	if counts := log.Count(EventQuery{Tenant: 1}); len(counts) != 2 || counts[0].Events != events-1 || d.scans[kindEvent] > 0 {
-		t.Errorf("%d blocks are read to count %v", d.scans[kindEvent], counts)
+	counts := log.Count(EventQuery{Tenant: 1})
+	if assert.Equal(t, "number of counts", len(counts), 2) {
+		assert.Equal(t, "events of the first count", counts[0].Events, events-1)
 	}
+	assert.AtMost(t, "blocks read to count", d.scans[kindEvent], 0)
 	for _, q := range []EventQuery{{Tenant: 1, Limit: 9, Status: EventFailed}, {Tenant: 1, Limit: 9, Name: "e7"}} {
 		if page := log.List(q); len(page.Events) != 1 || d.scans[kindEvent] != 1 {
 			t.Errorf("%d blocks are read for %d events of %+v", d.scans[kindEvent], len(page.Events), q)

@@ -34,8 +34,11 @@ func FuzzDecode(f *testing.F) {
 			t.Fatalf("decoded: %v, checked: %v", err, checked)
 		}
 		if err != nil {
-			if cmd != nil || !errors.Is(err, ErrMalformed) && !errors.Is(err, ErrUnsupported) {
-				t.Fatalf("%+v, %v", cmd, err)
+			if cmd != nil {
+				t.Fatalf("command = %+v, want none beside the error %v", cmd, err)
+			}
+			if !errors.Is(err, ErrMalformed) && !errors.Is(err, ErrUnsupported) {
+				t.Fatalf("error = %v, want ErrMalformed or ErrUnsupported", err)
 			}
 			return
 		}
@@ -95,8 +98,12 @@ func checkEntry(t *testing.T, b []byte) {
 		c, ok := cmd.(RaiseFeatureLevel)
 		return ok && c.Level > laterLevel
 	})
-	if (applied == nil) != (err == nil && !newer) || newer && !errors.Is(applied, ErrUnsupported) {
-		t.Fatalf("decoded: %v, applied: %v", err, applied)
+	applicable := err == nil && !newer
+	if (applied == nil) != applicable {
+		t.Fatalf("error of Apply = %v, want success: %t (error of DecodeEntry: %v)", applied, applicable, err)
+	}
+	if newer && !errors.Is(applied, ErrUnsupported) {
+		t.Fatalf("error of Apply = %v, want ErrUnsupported for a newer level", applied)
 	}
 	if newer {
 		return
@@ -111,8 +118,14 @@ func checkEntry(t *testing.T, b []byte) {
 		if r.Outcome < OK || r.Outcome > StoredBytesExceeded {
 			t.Fatalf("command %d, %+v: no outcome", i, e.Commands[i])
 		}
-		if r.Outcome == Granted && (r.LeaseEndMs < j.m.ClockMs() && r.LeaseEndMs != NeverMs || r.Fence >= maxExactInteger) {
-			t.Fatalf("grant out of bounds: %+v", r)
+		if r.Outcome != Granted {
+			continue
+		}
+		if r.LeaseEndMs < j.m.ClockMs() && r.LeaseEndMs != NeverMs {
+			t.Fatalf("command %d: lease end = %d, want NeverMs or at least %d", i, r.LeaseEndMs, j.m.ClockMs())
+		}
+		if r.Fence >= maxExactInteger {
+			t.Fatalf("command %d: fence = %d, want less than %d", i, r.Fence, uint64(maxExactInteger))
 		}
 	}
 	again, err := DecodeEntry(encodeEntry(e.TimestampMs, e.Commands...))

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -46,9 +47,10 @@ func TestCreateTenant(t *testing.T) {
 			t.Errorf("found %+v, want %+v", found, want)
 		}
 	}
-	if d.Tenant(0) != nil || d.Tenant(3) != nil || d.TenantByName("") != nil || d.TenantByName("other") != nil {
-		t.Error("found a tenant that does not exist")
-	}
+	assert.Equal(t, "tenant 0", d.Tenant(0), nil)
+	assert.Equal(t, "tenant 3", d.Tenant(3), nil)
+	assert.Equal(t, "tenant with an empty name", d.TenantByName(""), nil)
+	assert.Equal(t, "tenant with an unknown name", d.TenantByName("other"), nil)
 }
 
 func TestUpdateTenant(t *testing.T) {
@@ -111,8 +113,9 @@ func TestKeys(t *testing.T) {
 	if found := j.m.Directory().KeyByHash([32]byte{1}); *found != revoked {
 		t.Errorf("found %+v, want it revoked", *found)
 	}
-	if found := before.KeyByHash([32]byte{1}); *found != want || len(before.Keys(1)) != 1 || *before.Keys(1)[0] != want {
-		t.Error("a Directory handed out before has changed")
+	assert.Equal(t, "earlier Directory: key by hash", *before.KeyByHash([32]byte{1}), want)
+	if assert.Equal(t, "earlier Directory: number of keys", len(before.Keys(1)), 1) {
+		assert.Equal(t, "earlier Directory: listed key", *before.Keys(1)[0], want)
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -301,8 +302,9 @@ func TestRandomHistories(t *testing.T) {
 				t.Errorf("only %d deletions of a tenant and %d of records have ended", ended[true], ended[false])
 			}
 			for outcome := OK; outcome <= TenantSuspended; outcome++ {
-				if reached[outcome] < *historiesFlag/200 && outcome != TenantCreated && outcome != LimitReached {
-					t.Errorf("outcome %d was reached %d times only", outcome, reached[outcome])
+				mayBeRare := outcome == TenantCreated || outcome == LimitReached
+				if !mayBeRare {
+					assert.AtLeast(t, fmt.Sprintf("results with outcome %d", outcome), reached[outcome], *historiesFlag/200)
 				}
 			}
 		})

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestPutPlan(t *testing.T) {
@@ -39,9 +41,9 @@ func TestPutPlan(t *testing.T) {
 	wantPlans(t, j.m, UnlimitedPlan, "aa", StarterPlan, "team", "zz")
 	d := j.m.Directory()
 	d.Plan(UnlimitedPlan).MonthlyClaims = 1
-	if d.Plan("nothing") != nil || d.Plan("") != nil || *d.Plan(UnlimitedPlan) != (Plan{Name: UnlimitedPlan}) {
-		t.Error("found a plan that does not exist, or one that was changed from outside")
-	}
+	assert.Equal(t, "plan with an unknown name", d.Plan("nothing"), nil)
+	assert.Equal(t, "plan with an empty name", d.Plan(""), nil)
+	assert.Equal(t, "unlimited plan after a change from outside", *d.Plan(UnlimitedPlan), Plan{Name: UnlimitedPlan})
 }
 
 // TestAuditSeesEveryLimitOfAPlan: a change of any field is in the audit log.

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -74,9 +75,9 @@ func TestFullSessionListLetsNobodyBackIn(t *testing.T) {
 	if got := len(d.sessions.of(1)); got > MaxSessionsOfTenant {
 		t.Errorf("the list has %d sessions", got)
 	}
-	if d.SessionEnded(1, "younger", false, 100) || d.SessionEnded(2, "other", true, 1) || d.SessionEnded(0, "admin", false, 1) {
-		t.Error("the full list ends more than the tenant's oldest sessions")
-	}
+	assert.Equal(t, "a younger session has ended", d.SessionEnded(1, "younger", false, 100), false)
+	assert.Equal(t, "another tenant's session has ended", d.SessionEnded(2, "other", true, 1), false)
+	assert.Equal(t, "an admin's session has ended", d.SessionEnded(0, "admin", false, 1), false)
 	j.put(1, "used", LinkUsed, 1, Conflict)
 	j.put(1, "unused", LinkUsed, noon2026, OK)
 }

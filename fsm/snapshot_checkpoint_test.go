@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
@@ -100,12 +101,13 @@ func TestCheckpoint(t *testing.T) {
 	}
 	file, copied := written(t, s), d.clone()
 	m, err := Open(onDisk(copied), readerOf(t, file))
-	if err != nil || dumpRecords(m) != want || m.Records() != 1 {
-		t.Fatalf("opened: %v", err)
-	}
-	if rec := m.View(recordID("k")).Record; string(rec.Owner) != "o:b" || rec.Attempt != 2 || rec.Fence != m.lastFence() {
-		t.Errorf("the record has not kept its lock: %+v", rec)
-	}
+	assert.Must(t, err)
+	assert.MustEqual(t, "records after Open", dumpRecords(m), want)
+	assert.MustEqual(t, "number of records", m.Records(), 1)
+	rec := m.View(recordID("k")).Record
+	assert.Equal(t, "the record's owner", string(rec.Owner), "o:b")
+	assert.Equal(t, "the record's attempt", rec.Attempt, 2)
+	assert.Equal(t, "the record's fence", rec.Fence, m.lastFence())
 	if _, err := Restore(testConfig(), readerOf(t, file)); !errors.Is(err, ErrRowsApart) {
 		t.Errorf("restored without its rows: %v", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/snapshot"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -154,10 +155,11 @@ func (to Identity) atLeastLevelOf(m *Machine) Identity {
 func wantIdentity(t *testing.T, m *Machine, to Identity, epoch uint64) {
 	t.Helper()
 	got := m.Identity()
-	if got.ClusterID != to.ClusterID || got.Epoch != epoch || got.FeatureLevel != to.FeatureLevel ||
-		got.FeatureVersion != to.FeatureVersion || dumpMembers(got.Members) != dumpMembers(to.Members) {
-		t.Errorf("identity is %+v, want %+v in epoch %d", got, to, epoch)
-	}
+	assert.Equal(t, "cluster id", got.ClusterID, to.ClusterID)
+	assert.Equal(t, "epoch", got.Epoch, epoch)
+	assert.Equal(t, "feature level", got.FeatureLevel, to.FeatureLevel)
+	assert.Equal(t, "feature version", got.FeatureVersion, to.FeatureVersion)
+	assert.Equal(t, "members", dumpMembers(got.Members), dumpMembers(to.Members))
 }
 
 // TestRebaseKeepsKeysRevoked restores a backup with keys that were revoked since: after a backup that is too old to
@@ -310,9 +312,9 @@ func TestRebaseTakesTheHigher(t *testing.T) {
 			t.Errorf("%s: %v", tt.name, err)
 			continue
 		}
-		if s.Epoch != tt.want || s.FeatureLevel != tt.wantLevel || s.FeatureVersion != tt.wantVersion {
-			t.Errorf("%s: %+v", tt.name, s)
-		}
+		assert.Equal(t, tt.name+": epoch", s.Epoch, tt.want)
+		assert.Equal(t, tt.name+": feature level", s.FeatureLevel, tt.wantLevel)
+		assert.Equal(t, tt.name+": feature version", s.FeatureVersion, tt.wantVersion)
 		if err := w.Close(); err != nil {
 			t.Fatal(err)
 		}
@@ -351,9 +353,10 @@ func TestRebaseRefuses(t *testing.T) {
 	}
 	for _, tt := range tests {
 		file, s, err := rebased(written(t, tt.from.Snapshot()), tt.to, 1, 1)
-		if err == nil || !strings.Contains(err.Error(), tt.want) || s != (Summary{}) {
-			t.Errorf("%s: %+v, %v, want %q", tt.name, s, err, tt.want)
+		if assert.NotEqual(t, tt.name+": error", err, nil) {
+			assert.Contains(t, tt.name+": error", err.Error(), tt.want)
 		}
+		assert.Equal(t, tt.name+": summary", s, Summary{})
 		if m, err := restore(file); err == nil || m != nil {
 			t.Errorf("%s: what was written can be restored", tt.name)
 		}
@@ -400,9 +403,12 @@ func TestRebaseIsAudited(t *testing.T) {
 			t.Fatalf("%s: %d entries, %d before", name, len(after), len(before))
 		}
 		last := after[len(before)]
-		if last.Action != "cluster.restore" || last.Target != to.ClusterID || last.By != ada || last.Index != 77 ||
-			last.AtMs != to.RestoredAtMs || last.Changes[0].After != m.Directory().ClusterID {
-			t.Errorf("%s: the entry is %+v", name, last)
+		if assert.Equal(t, name+": action", last.Action, "cluster.restore") {
+			assert.Equal(t, name+": target", last.Target, to.ClusterID)
+			assert.Equal(t, name+": actor", last.By, ada)
+			assert.Equal(t, name+": index", last.Index, 77)
+			assert.Equal(t, name+": time", last.AtMs, to.RestoredAtMs)
+			assert.Equal(t, name+": the backup's cluster id", last.Changes[0].After, m.Directory().ClusterID)
 		}
 		if _, err := inspect(file); err != nil {
 			t.Errorf("%s: %v", name, err)

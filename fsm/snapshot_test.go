@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/snapshot"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -101,9 +102,9 @@ func TestSnapshotRoundTrip(t *testing.T) {
 			if got, want := dump(restored), dump(m); got != want {
 				t.Errorf("restored\n%s\nwant\n%s", got, want)
 			}
-			if restored.Digest() != m.Digest() || restored.Index() != m.Index() || restored.Term() != m.Term() {
-				t.Error("digest, index or term changed")
-			}
+			assert.Equal(t, "restored digest", restored.Digest(), m.Digest())
+			assert.Equal(t, "restored index", restored.Index(), m.Index())
+			assert.Equal(t, "restored term", restored.Term(), m.Term())
 		})
 	}
 }
@@ -503,9 +504,9 @@ func FuzzRestore(f *testing.F) {
 			}
 			return
 		}
-		if inspectErr != nil || summary.Locks != m.Locks() || summary.Records != m.Records() {
-			t.Fatalf("inspect: %+v, %v; restored %d locks, %d records", summary, inspectErr, m.Locks(), m.Records())
-		}
+		assert.Must(t, inspectErr)
+		assert.MustEqual(t, "inspected locks", summary.Locks, m.Locks())
+		assert.MustEqual(t, "inspected records", summary.Records, m.Records())
 		checkRebase(t, file, m)
 		want := dump(m)
 		if got := dump(mustRestore(t, written(t, m.Snapshot()))); got != want {
@@ -520,8 +521,11 @@ func FuzzRestore(f *testing.F) {
 			}
 		}
 		got := j.apply(m.ClockMs()+1, claimBy("a", tok(1)))
-		if got.Outcome == Granted && (got.Fence >= maxExactInteger || !got.Reentered && got.LeaseEndMs <= m.ClockMs()) {
-			t.Fatalf("grant out of bounds: %+v", got)
+		if got.Outcome == Granted {
+			assert.Less(t, "the grant's fence", got.Fence, maxExactInteger)
+			if !got.Reentered {
+				assert.Greater(t, "the grant's lease end", got.LeaseEndMs, m.ClockMs())
+			}
 		}
 		j.apply(0, RecordUsage{Counts: []TenantCount{{1, MeterClaims, maxUsageCount}, {1, MeterReplays, 1}}})
 		j.apply(0, PutPlan{Plan{Name: "fuzz"}})

@@ -3,6 +3,8 @@ package fsm
 import (
 	"bytes"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestUsageHours(t *testing.T) {
@@ -22,8 +24,10 @@ func TestUsageHours(t *testing.T) {
 	want := func(what string, last int64) {
 		t.Helper()
 		hours := j.m.UsageHours(1, now+hourMs-1)
-		if len(hours) != 24 || hours[0].Count(MeterReplays) != 77 || hours[23].StartMs != now || hours[23].Count(MeterReplays) != last {
-			t.Errorf("%s: %v", what, hours)
+		if assert.Equal(t, what+": hours", len(hours), 24) {
+			assert.Equal(t, what+": replays of the first hour", hours[0].Count(MeterReplays), 77)
+			assert.Equal(t, what+": start of the last hour", hours[23].StartMs, now)
+			assert.Equal(t, what+": replays of the last hour", hours[23].Count(MeterReplays), last)
 		}
 	}
 	want("after 100 hours", 100)

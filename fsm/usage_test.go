@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestUsageMonths(t *testing.T) {
@@ -244,9 +246,10 @@ func TestMeters(t *testing.T) {
 			t.Errorf("meter %d is %d, %q, want %q", i+1, x, x, name)
 		}
 	}
-	if len(Meters()) != 8 || meterEnd != 9 || Meter(0).String() != "unknown" || meterEnd.String() != "unknown" {
-		t.Error("there are other meters")
-	}
+	assert.Equal(t, "number of meters", len(Meters()), 8)
+	assert.Equal(t, "meterEnd", int(meterEnd), 9)
+	assert.Equal(t, "name of meter 0", Meter(0).String(), "unknown")
+	assert.Equal(t, "name of meterEnd", meterEnd.String(), "unknown")
 	for outcome, want := range map[Outcome]Meter{
 		Cached: MeterReplays, InProgress: MeterConflicts, FingerprintMismatch: MeterConflicts, TenantSuspended: MeterRejected,
 		UsageLimitExceeded: MeterRejected, StoredBytesExceeded: MeterRejected, Stored: 0, LockLost: 0, AlreadyCompleted: 0,
@@ -342,9 +345,10 @@ func TestDays(t *testing.T) {
 	t.Parallel()
 	midnight := instant(t, "2028-02-29T00:00:00Z")
 	yesterday, today := DayOf(midnight-1), DayOf(midnight)
-	if today != yesterday+1 || today.StartMs() != midnight || yesterday.StartMs() != midnight-dayMs || DayOf(0) != 0 {
-		t.Fatalf("days %d and %d begin at %d and %d", yesterday, today, yesterday.StartMs(), today.StartMs())
-	}
+	assert.MustEqual(t, "today", today, yesterday+1)
+	assert.MustEqual(t, "start of today", today.StartMs(), midnight)
+	assert.MustEqual(t, "start of yesterday", yesterday.StartMs(), midnight-dayMs)
+	assert.MustEqual(t, "DayOf(0)", DayOf(0), 0)
 	j := limitedJournal(t, midnight-5, 0)
 	j.grant(midnight - 2)
 	j.grant(midnight - 1)
@@ -364,9 +368,7 @@ func TestDays(t *testing.T) {
 		{today + 4, 1 << 30, 0, 0}, {today, yesterday, 0, 0}, {-5, yesterday, 0, 1}, {-5, -1, 0, 0},
 	} {
 		got := j.m.UsageDays(1, tt.from, tt.to)
-		if want := all[tt.first:tt.end]; len(got) != len(want) || len(got) > 0 && !reflect.DeepEqual(got, want) {
-			t.Errorf("from %d to %d: %v, want %v", tt.from, tt.to, got, want)
-		}
+		assert.SliceEqual(t, fmt.Sprintf("days from %d to %d", tt.from, tt.to), got, all[tt.first:tt.end])
 	}
 }
 
@@ -423,9 +425,10 @@ func TestDaysAreBounded(t *testing.T) {
 		}
 		for _, m := range []*Machine{j.m, mustRestore(t, written(t, j.m.Snapshot()))} {
 			got := m.UsageDays(1, 0, 1<<30)
-			if got[0].Day != first+1 || got[0].Count(MeterReplays) != 2 || m.UsageDays(1, first, first) != nil {
-				t.Errorf("counted since: %t: the first of %d days is %v", counted, len(got), got[0])
-			}
+			what := fmt.Sprintf("counted since: %t", counted)
+			assert.Equal(t, what+": oldest day", got[0].Day, first+1)
+			assert.Equal(t, what+": replays of the oldest day", got[0].Count(MeterReplays), 2)
+			assert.DeepEqual(t, what+": usage of the dropped day", m.UsageDays(1, first, first), nil)
 			if kept := len(m.usage.days[0].others); kept >= MaxUsageDays { // and today
 				t.Errorf("%d days are kept", kept)
 			}
@@ -467,9 +470,10 @@ func TestKeyScopesAndExpiry(t *testing.T) {
 	}
 	wantResult(t, "create", j.apply(noon2026, create), Result{Outcome: KeyCreated, Key: &want})
 	k := j.m.Directory().KeyByHash([32]byte{1})
-	if !k.Good(noon2026) || !k.Good(noon2026+8) || k.Good(noon2026+9) || k.Good(noon2026+10) {
-		t.Error("the key is not good exactly until it expires")
-	}
+	assert.Equal(t, "good at its creation", k.Good(noon2026), true)
+	assert.Equal(t, "good just before its expiry", k.Good(noon2026+8), true)
+	assert.Equal(t, "good at its expiry", k.Good(noon2026+9), false)
+	assert.Equal(t, "good after its expiry", k.Good(noon2026+10), false)
 	endless, revoked := APIKey{}, APIKey{RevokedAtMs: 1, ExpiresAtMs: noon2026}
 	if !endless.Good(MaxTimestampMs) || revoked.Good(0) {
 		t.Error("a key without an end ends, or a revoked one is good")
