@@ -1,23 +1,28 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"log/slog"
 	"net"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/secretfile"
 )
 
 // Limits and defaults of a Config.
@@ -187,13 +192,6 @@ func (cfg Config) withDefaults() Config {
 	return cfg
 }
 
-func setDefault[T comparable](v *T, def T) {
-	var zero T
-	if *v == zero {
-		*v = def
-	}
-}
-
 func (cfg Config) validate() error {
 	if cfg.DataDir == "" {
 		return errors.New("the data directory is not set")
@@ -245,4 +243,81 @@ func (cfg Config) heartbeatTimeout() time.Duration {
 
 func (cfg Config) leaderLease() time.Duration {
 	return time.Duration(cfg.RaftMultiplier) * baseLeaderLease
+}
+
+// IdentityIn returns the ids of the node and the cluster to which a data directory belongs. Each is "" until the node has one.
+func IdentityIn(dir string) (nodeID, clusterID string, err error) {
+	if nodeID, err = readIdentity(dir, nodeIDFile, namePattern, logstore.BoltFile, logstore.WALDir); err != nil {
+		return "", "", err
+	}
+	var binding bindingFile
+	if err := readDocument(filepath.Join(dir, clusterFile), &binding); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nodeID, "", fmt.Errorf("read this node's cluster membership: %w", err)
+	}
+	return nodeID, binding.ClusterID, nil
+}
+
+// CheckConfig returns an error if [Open] would refuse the configuration, its certificates or its keys, or if they do not
+// match the data directory. It writes nothing, so it is safe to call while the node runs. The returned nodeID is "" if the
+// node would generate a random id.
+func CheckConfig(cfg Config) (nodeID string, err error) {
+	cfg = cfg.withDefaults()
+	if err := errors.Join(cfg.validate(), refuseRemoved(cfg.DataDir)); err != nil {
+		return "", err
+	}
+
+	certificates, err := loadNodeCertificates(cfg, raft.ServerID(cfg.NodeID))
+	if err != nil {
+		return "", err
+	}
+	if certificates != nil {
+		cfg.NodeID = string(certificates.id())
+	}
+	kept, err := keptIdentity(cfg.DataDir, cfg.NodeID)
+	if err != nil {
+		return "", err
+	}
+	if _, err := openClusterBinding(cfg.DataDir, cfg.ClusterName); err != nil {
+		return "", err
+	}
+
+	kind, kindErr := logstore.KindIn(cfg.DataDir)
+	hasLog := kindErr == nil && kind != ""
+	if hasLog && cfg.LogStore != logstore.Auto && cfg.LogStore != kind {
+		return "", fmt.Errorf("%s uses the log store %s, not %s; see syllecta log-store convert",
+			cfg.DataDir, kind, cfg.LogStore)
+	}
+
+	if cfg.GossipAddr != "" {
+		if _, _, err = splitAddr(cfg.GossipAdvertise); err == nil && cfg.GossipKeyFile != "" {
+			_, err = loadGossipKeys(cfg.GossipKeyFile)
+		}
+	}
+	return cmp.Or(kept, cfg.NodeID), err
+}
+
+// Reloaded is a value that is read from files, and read again once they have changed. It keeps its last good value while the
+// files are unreadable or invalid. Its methods are Current, Reload, Check and Invalidate.
+type Reloaded[T any] = secretfile.Reloaded[T]
+
+// NewReloaded returns a Reloaded, and calls load to get its first value. paths must name the files that load reads.
+func NewReloaded[T any](load func() (T, error), paths ...string) (*Reloaded[T], error) {
+	return secretfile.NewReloaded(load, paths...)
+}
+
+// ReadSecretFile reads a file of at most 256 KiB, and trims the spaces around its lines. It refuses a file that anybody but
+// the owner may read or write. If the owner is root, the group may read the file, too.
+func ReadSecretFile(path string) ([]byte, error) { return secretfile.Read(path) }
+
+// ReadSecretText is like ReadSecretFile, but does not trim the lines. Use it for a secret that may begin or end with spaces.
+func ReadSecretText(path string) ([]byte, error) { return secretfile.ReadText(path) }
+
+// ReadPublicFile reads a file of at most 256 KiB. Its permissions do not matter.
+func ReadPublicFile(path string) ([]byte, error) { return secretfile.ReadPublic(path) }
+
+func setDefault[T comparable](v *T, def T) {
+	var zero T
+	if *v == zero {
+		*v = def
+	}
 }

@@ -65,3 +65,64 @@ func TestWhichPeerOutrunsASlowDisk(t *testing.T) {
 		}
 	}
 }
+
+// everyNth returns rounds of n flushes, of which only the last one is slow.
+func everyNth(n int, slow time.Duration, rounds int) []time.Duration {
+	round := append(slices.Repeat([]time.Duration{time.Millisecond}, n-1), slow)
+	return slices.Repeat(round, rounds)
+}
+
+func TestWhenADiskCountsAsErratic(t *testing.T) {
+	t.Parallel()
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		flushes []time.Duration
+		pause   time.Duration // before each flush
+		want    bool
+	}{
+		"no flush":                          {},
+		"every second flush":                {flushes: everyNth(2, 500*ms, 10), want: true},
+		"every tenth flush":                 {flushes: everyNth(10, 500*ms, 10), want: true},
+		"every hundredth flush":             {flushes: everyNth(100, 500*ms, 10), want: true},
+		"every second flush, minutes apart": {flushes: everyNth(2, 500*ms, 8), pause: time.Minute, want: true},
+		"hiccups on a quiet cluster":        {flushes: everyNth(3, 2*time.Second, 100), pause: 10 * time.Second},
+		"hiccups on a busy cluster":         {flushes: everyNth(500, time.Second, 20), pause: 10 * ms},
+		"frequent, but short delays":        {flushes: everyNth(200, 110*ms, 50), pause: 10 * ms},
+		"seven long flushes":                {flushes: everyNth(2, 3*time.Second, 7)},
+		"a burst of under five seconds":     {flushes: everyNth(2, 500*ms, 9)},
+		"a disk that has recovered":         {flushes: append(everyNth(2, 500*ms, 20), everyNth(5, ms, 1)...), pause: time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var w flushWatch
+				for _, took := range c.flushes {
+					time.Sleep(c.pause + took)
+					w.note(took)
+				}
+				if _, got := w.erraticDisk(); got != c.want {
+					t.Errorf("erratic: got %t, want %t", got, c.want)
+				}
+			})
+		})
+	}
+}
+
+func TestWhichPeerOutrunsAnErraticDisk(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	own := slowDisk{median: 500 * time.Millisecond, lastBegan: now, slowTime: 5 * time.Second}
+	for name, c := range map[string]struct {
+		report flushReport
+		want   bool
+	}{
+		"one hiccup":         {flushReport{Reported: true, HasSlowTime: true, SlowTime: 500 * time.Millisecond}, true},
+		"erratic, too":       {flushReport{Reported: true, HasSlowTime: true, SlowTime: 2 * time.Second}, false},
+		"always nearly slow": {flushReport{Reported: true, HasSlowTime: true, Mean: 90 * time.Millisecond}, false},
+		"release 0.11.0":     {flushReport{Reported: true}, false},
+	} {
+		peer := peerStatus{at: now, reply: PingReply{Facts: Facts{Flushes: c.report}}}
+		if got := own.isOutrunBy(peer); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
+		}
+	}
+}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -214,20 +215,6 @@ func (m *membership) noteRejected(at string, who hello, err error) {
 	m.log.Warn("rejected peer", "peer", who.NodeID, "address", at, "reason", err)
 }
 
-// isDenial reports whether err shows that a process listens at the address but rejects the connection. The cause is a failed
-// TLS handshake, TLS at only one end, or another protocol.
-func isDenial(err error) bool {
-	if isTimeout(err) {
-		return false // it may just be slow
-	}
-	var alert tls.AlertError // in TLS 1.3, a server rejects a certificate after the handshake
-	return errors.Is(err, errNotOurs) || errors.Is(err, errHandshake) || errors.As(err, &alert)
-}
-
-func isTimeout(err error) bool {
-	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
-}
-
 // noteInCluster remembers whether the node at an address belongs to an existing cluster.
 func (b *bootstrapState) noteInCluster(at string, who hello) {
 	b.mu.Lock()
@@ -373,4 +360,45 @@ func (m *membership) acceptCluster(clusterID string) error {
 		m.wakeDiscovery()
 	}
 	return nil
+}
+
+// findMoved looks for members whose IP address has changed, as a pod's address does with each restart. A host name in
+// Config.Join still leads to such a member. So findMoved probes the addresses in Config.Join, except those in the list
+// `known`, and returns the nodes that respond.
+func (hs *handshake) findMoved(ctx context.Context, known []string) map[raft.ServerID]hello {
+	var mu sync.Mutex
+	found := make(map[raft.ServerID]hello)
+	var probes errgroup.Group
+	probes.SetLimit(maxProbes)
+	for _, at := range hs.cfg.Join {
+		if slices.Contains(known, at) {
+			continue
+		}
+		probes.Go(func() error {
+			who, err := hs.probe(ctx, at)
+			if err != nil {
+				return nil // no member responds at this address
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			found[who.NodeID] = who
+			return nil
+		})
+	}
+	_ = probes.Wait() // no probe returns an error
+	return found
+}
+
+// isDenial reports whether err shows that a process listens at the address but rejects the connection. The cause is a failed
+// TLS handshake, TLS at only one end, or another protocol.
+func isDenial(err error) bool {
+	if isTimeout(err) {
+		return false // it may just be slow
+	}
+	var alert tls.AlertError // in TLS 1.3, a server rejects a certificate after the handshake
+	return errors.Is(err, errNotOurs) || errors.Is(err, errHandshake) || errors.As(err, &alert)
+}
+
+func isTimeout(err error) bool {
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, os.ErrDeadlineExceeded)
 }

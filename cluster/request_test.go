@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
@@ -143,4 +147,249 @@ func TestWaitOnANode(t *testing.T) {
 	}
 	wg.Wait()
 	closeNode(t, n)
+}
+
+// TestClaimWritesNoMoreThanItMust: what changes nothing is answered without a log entry, and everything else with one.
+func TestClaimWritesNoMoreThanItMust(t *testing.T) {
+	t.Parallel()
+	n := openNode(t, Config{BootstrapExpect: 1})
+	waitForLeader(t, n)
+	waitFor(t, "the entry in which the leader records itself", func() bool { return n.Directory().Member(n.ID()) != nil })
+	tenant := newTenant(t, n)
+	done := fsm.RecordID{Tenant: tenant, Scope: "orders", Key: "done"}
+	held := fsm.RecordID{Tenant: tenant, Scope: "orders", Key: "held"}
+	if _, _, err := n.Propose(t.Context(), Call{Command: complete(done, `"paid"`)}, Call{Command: claim(held, "a")}); err != nil {
+		t.Fatal(err)
+	}
+	absent, late := done, complete(held, `"late"`)
+	absent.Key, late.Token = "absent", fsm.Token{9}
+	suspended := mustPropose(t, n, fsm.CreateTenant{PublicID: "ten_2", Slug: "other"}).Tenant.ID
+	mustPropose(t, n, fsm.UpdateTenant{Tenant: suspended, SetSuspended: true, Suspended: true})
+	unpaid := complete(fsm.RecordID{Tenant: suspended, Scope: "orders", Key: "1"}, `"unpaid"`)
+	fresh := func(key string) Call {
+		return Call{Command: claim(fsm.RecordID{Tenant: tenant, Scope: "orders", Key: key}, "b")}
+	}
+	for _, tc := range []struct {
+		name    string
+		calls   []Call
+		entries uint64
+		want    []fsm.Outcome
+	}{
+		{"completed", []Call{{Command: claim(done, "b")}}, 0, []fsm.Outcome{fsm.Cached}},
+		{"completed, and would wait", []Call{{Command: claim(done, "b"), Wait: time.Second}}, 0, []fsm.Outcome{fsm.Cached}},
+		{"held", []Call{{Command: claim(held, "b")}}, 0, []fsm.Outcome{fsm.InProgress}},
+		{"held, by its owner", []Call{{Command: claim(held, "a")}}, 1, []fsm.Outcome{fsm.Granted}},
+		{"held, and waits", []Call{{Command: claim(held, "b"), Wait: time.Millisecond}}, 1, []fsm.Outcome{fsm.InProgress}},
+		{"held, and released by another", []Call{{Command: fsm.Release{ID: held, Token: late.Token}}}, 0, []fsm.Outcome{fsm.LockLost}},
+		{"new", []Call{fresh("1")}, 1, []fsm.Outcome{fsm.Granted}},
+		{"completed, and saved again", []Call{{Command: complete(done, `"paid"`)}}, 0, []fsm.Outcome{fsm.Stored}},
+		{"completed, and another result", []Call{{Command: complete(done, `"other"`)}}, 0, []fsm.Outcome{fsm.AlreadyCompleted}},
+		{"a token that holds no lock", []Call{{Command: late}}, 0, []fsm.Outcome{fsm.LockLost}},
+		{"a result without a lock, of a tenant that is suspended", []Call{{Command: unpaid}}, 0, []fsm.Outcome{fsm.TenantSuspended}},
+		{"a result without a lock", []Call{{Command: complete(absent, `"paid"`)}}, 1, []fsm.Outcome{fsm.Stored}},
+		{"completed and held", []Call{{Command: claim(done, "b")}, {Command: claim(held, "b")}}, 0,
+			[]fsm.Outcome{fsm.Cached, fsm.InProgress}},
+		{"completed and new", []Call{{Command: claim(done, "b")}, fresh("2")}, 1, []fsm.Outcome{fsm.Cached, fsm.Granted}},
+	} {
+		n.proposer.Usage.Clear() // what is counted of replays comes later, in an entry of its own
+		before := n.raft.LastIndex()
+		results, at, err := n.Claim(t.Context(), tc.calls...)
+		if err != nil {
+			t.Fatalf("%s: %v", tc.name, err)
+		}
+		if wrote := n.raft.LastIndex() - before; wrote != tc.entries {
+			t.Errorf("%s: %d entries, want %d", tc.name, wrote, tc.entries)
+		}
+		if at.Index == 0 || at.Term == 0 {
+			t.Errorf("%s: receipt = %+v, want an index and a term", tc.name, at)
+		}
+		for i, want := range tc.want {
+			if results[i].Outcome != want {
+				t.Errorf("%s: result %d is %+v, want outcome %d", tc.name, i, results[i], want)
+			}
+		}
+	}
+}
+
+func TestRejectedResultsBesideAChangeStayOutOfTheLog(t *testing.T) {
+	t.Parallel()
+	n := openNode(t, Config{BootstrapExpect: 1})
+	waitForLeader(t, n)
+	held := fsm.RecordID{Tenant: newTenant(t, n), Scope: "orders", Key: "held"}
+	large := `"` + strings.Repeat("x", 100<<10) + `"`
+	own, late := complete(held, large), complete(held, large)
+	own.Token, late.Token = mustPropose(t, n, claim(held, "a")).Token, fsm.Token{9}
+	results, at, err := n.Claim(t.Context(), Call{Command: late}, Call{Command: own}, Call{Command: claim(held, "b")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, want := range []fsm.Outcome{fsm.LockLost, fsm.Stored, fsm.Cached} {
+		if results[i].Outcome != want {
+			t.Errorf("result %d has the outcome %d, want %d", i, results[i].Outcome, want)
+		}
+	}
+	var entry raft.Log
+	if err := n.logs.GetLog(at.Index, &entry); err != nil || len(entry.Data)/len(large) != 1 {
+		t.Errorf("the entry has %d bytes (%v), want one result of %d", len(entry.Data), err, len(large))
+	}
+}
+
+// BenchmarkReplay is what answering a claim of a completed record takes, without the confirmation that others share.
+func BenchmarkReplay(b *testing.B) {
+	n := openNode(b, Config{BootstrapExpect: 1})
+	waitForLeader(b, n)
+	id := fsm.RecordID{Tenant: newTenant(b, n), Scope: "orders", Key: "done"}
+	mustPropose(b, n, complete(id, `"paid"`))
+	calls := []Call{{Command: claim(id, "owner")}}
+	b.ReportAllocs()
+	for b.Loop() {
+		if _, _, ok := n.replay(calls); !ok {
+			b.Fatal("not answered")
+		}
+	}
+}
+
+func TestLargeReplaysStayOutOfTheLog(t *testing.T) {
+	t.Parallel()
+	n := waitForLeader(t, openNode(t, Config{DataDir: t.TempDir(), BootstrapExpect: 1}))
+	tenant := newTenant(t, n)
+	large := saveRandom(t, n, tenant, "", 1)[0]
+	fresh := Call{Command: claim(fsm.RecordID{Tenant: tenant, Scope: "orders", Key: "new"}, "a")}
+	results, at, err := n.Claim(t.Context(), append(slices.Repeat([]Call{{Command: claim(large, "a")}}, 255), fresh)...)
+	if err != nil {
+		t.Fatalf("claim the batch: %v", err)
+	}
+	assert.MustEqual(t, "outcome of the first replay", results[0].Outcome, fsm.Cached)
+	assert.MustEqual(t, "outcome of the new claim", results[255].Outcome, fsm.Granted)
+	var entry raft.Log
+	if err := n.logs.GetLog(at.Index, &entry); err != nil {
+		t.Fatal(err)
+	}
+	e, err := fsm.DecodeEntry(entry.Data)
+	if err != nil {
+		t.Fatalf("decode the entry: %v", err)
+	}
+	if len(e.Commands) > 2 { // the second one may count usage
+		t.Errorf("commands in the entry = %d, want at most 2", len(e.Commands))
+	}
+	waitForUsage(t, n, tenant, fsm.MeterReplays, 255)
+
+	results, _, err = n.Claim(t.Context(), Call{Command: fsm.Delete{ID: large}}, Call{Command: claim(large, "a")})
+	if err != nil {
+		t.Fatalf("claim after a deletion: %v", err)
+	}
+	assert.Equal(t, "outcome of a claim after a deletion", results[1].Outcome, fsm.Granted)
+}
+
+// usageOf adds up all days of a tenant.
+func usageOf(n *Node, tenant fsm.TenantID) map[fsm.Meter]int64 {
+	total := make(map[fsm.Meter]int64)
+	for _, day := range n.UsageDays(tenant, 0, math.MaxInt32) {
+		for _, x := range fsm.Meters() {
+			if c := day.Count(x); c > 0 {
+				total[x] += c
+			}
+		}
+	}
+	return total
+}
+
+func waitForUsage(t *testing.T, n *Node, tenant fsm.TenantID, x fsm.Meter, want int64) {
+	t.Helper()
+	waitFor(t, fmt.Sprintf("%s to be %d", x, want), func() bool { return usageOf(n, tenant)[x] == want })
+}
+
+// TestUsageBuffer: what is answered without the log is counted all the same, on every node, by entries that are far fewer; and
+// what the log decides is counted once.
+func TestUsageBuffer(t *testing.T) {
+	t.Parallel()
+	leader, followers := newCluster(t)
+	nodes := append(followers, leader)
+	tenant := newTenant(t, leader)
+	done := fsm.RecordID{Tenant: tenant, Scope: "orders", Key: "done"}
+	held := fsm.RecordID{Tenant: tenant, Scope: "orders", Key: "held"}
+	if _, _, err := leader.Propose(t.Context(), Call{Command: complete(done, `1`)}, Call{Command: claim(held, "a")}); err != nil {
+		t.Fatal(err)
+	}
+	const replays, conflicts = 50, 20
+	for i := range replays {
+		calls := []Call{{Command: claim(done, "b")}}
+		if i < conflicts {
+			calls = append(calls, Call{Command: claim(held, "b")})
+		}
+		if _, _, err := leader.Claim(t.Context(), calls...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, n := range nodes {
+		waitForUsage(t, n, tenant, fsm.MeterReplays, replays)
+		waitForUsage(t, n, tenant, fsm.MeterConflicts, conflicts)
+	}
+	// A claim that waits is decided in the log, which counts the conflict; it is not counted again when it is answered.
+	if _, _, err := leader.Claim(t.Context(), Call{Command: claim(held, "b"), Wait: time.Millisecond}); err != nil {
+		t.Fatal(err)
+	}
+	for _, n := range nodes {
+		waitForUsage(t, n, tenant, fsm.MeterConflicts, conflicts+1)
+		if got := usageOf(n, tenant)[fsm.MeterClaims]; got != 2 { // the lock, and the result that found none
+			t.Errorf("%s: %d claims counted, want 2", n.ID(), got)
+		}
+	}
+}
+
+// TestUsageIsFlushedBeforeATransfer: it commits what it has counted first.
+func TestUsageIsFlushedBeforeATransfer(t *testing.T) {
+	t.Parallel()
+	leader, followers := newCluster(t)
+	tenant := newTenant(t, leader)
+	done := fsm.RecordID{Tenant: tenant, Scope: "orders", Key: "done"}
+	mustPropose(t, leader, complete(done, `1`))
+	for range 3 {
+		if _, _, err := leader.Claim(t.Context(), Call{Command: claim(done, "b")}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	leader.Drain()
+	next := waitForLeader(t, followers...)
+	waitForUsage(t, next, tenant, fsm.MeterReplays, 3)
+}
+
+// TestKeyUse: the first use within an hour is kept, and those that follow cost nothing.
+func TestKeyUse(t *testing.T) {
+	t.Parallel()
+	n := openNode(t, Config{BootstrapExpect: 1})
+	waitForLeader(t, n)
+	tenant := newTenant(t, n)
+	created := fsm.CreateKey{Tenant: tenant, PublicID: "key_1", Hash: [32]byte{1}}
+	mustPropose(t, n, created)
+	key := func() *fsm.APIKey { return n.Directory().KeyByHash([32]byte{1}) }
+	before := n.clock.nowMs()
+	n.NoteKeyUse(key())
+	waitFor(t, "the use to be kept", func() bool { return key().LastUsedMs != 0 })
+	if got := key().LastUsedMs; got%usageHour != 0 || got < before-before%usageHour || got > n.clock.nowMs() {
+		t.Errorf("used at %d, want the hour of %d", got, before)
+	}
+	if n.clock.nowMs()-key().LastUsedMs < usageHour {
+		n.NoteKeyUse(key())
+		if n.proposer.Usage.Due(0) {
+			t.Error("a use within the hour is noted again")
+		}
+	}
+}
+
+func TestRejectedClaimsShareLogEntries(t *testing.T) {
+	t.Parallel()
+	leader, followers := newCluster(t)
+	tenant := newTenant(t, leader)
+	const rejected = 10_000
+	before := leader.raft.LastIndex()
+	for range rejected {
+		leader.CountRejected(tenant, 1)
+	}
+	for _, n := range append(followers, leader) {
+		waitForUsage(t, n, tenant, fsm.MeterRejected, rejected)
+	}
+	if entries := leader.raft.LastIndex() - before; entries > rejected/100 {
+		t.Errorf("%d rejections took %d log entries", rejected, entries)
+	}
 }

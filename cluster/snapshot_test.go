@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"log/slog"
@@ -12,9 +13,12 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/snapshot"
@@ -406,4 +410,144 @@ func copyDir(t *testing.T, from string) string {
 		t.Fatal(err)
 	}
 	return to
+}
+
+// TestSimLeaderWalksBackBehindASnapshot has a follower reject entries until its leader has only an older snapshot to offer.
+func TestSimLeaderWalksBackBehindASnapshot(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		c := newSimCluster(t, 3, 1)
+		c.trailing = 2
+		rejectFrom, rejectTo := time.Now().Add(20*time.Second), time.Now().Add(22*time.Second)
+		sent := c.net.sent
+		c.net.sent = func(command any) {
+			sent(command)
+			if r, ok := command.(*raft.AppendEntriesRequest); ok && !raftwrap.IsHeartbeat(r) && time.Now().After(rejectFrom) && time.Now().Before(rejectTo) {
+				r.PrevLogEntry += 1000
+			}
+		}
+		c.form()
+		leader := c.waitLeader()
+		for _, s := range []*simNode{leader, c.others(leader)[0]} {
+			c.fill(string(s.id), 2*raftwrap.MaxAppendEntries)
+			time.Sleep(time.Second)
+			if err := s.process.Load().raft.Snapshot().Error(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		time.Sleep(time.Until(rejectTo))
+		c.crash(c.others(leader)[1])
+		if took := c.untilWrite(); took > time.Second {
+			t.Errorf("no write for %v", took)
+		}
+		c.checkAgreement()
+	})
+}
+
+// fallSilent has a leader send the beginning of a snapshot, and nothing more while the test runs.
+func fallSilent(t *testing.T, leader, to *Node) {
+	t.Helper()
+	s, _ := leader.clusterView.serverOf(to.clusterView.self)
+	content, sent := io.Pipe()
+	t.Cleanup(func() { _ = sent.Close() })
+	request := &raft.InstallSnapshotRequest{
+		RPCHeader:       raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(leader.clusterView.self), Addr: []byte(leader.cfg.RaftAdvertise)},
+		SnapshotVersion: raft.SnapshotVersionMax, Term: leader.raft.CurrentTerm(), LastLogIndex: 1 << 20, LastLogTerm: 1, Size: 1 << 30,
+		Configuration: raft.EncodeConfiguration(leader.raft.GetConfiguration().Configuration()), ConfigurationIndex: 1,
+	}
+	go func() {
+		_ = leader.transport.InstallSnapshot(s.ID, s.Address, request, &raft.InstallSnapshotResponse{}, content)
+	}()
+	waitFor(t, "the follower to wait for the snapshot", func() bool { return to.transport.Awaits() > 0 })
+}
+
+// TestSilentSnapshot: a leader falls silent in the middle of a snapshot, with its connections open. The follower takes part
+// again soon, and a leader can be elected that needs its vote.
+func TestSilentSnapshot(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	leader, followers := newCluster(t)
+	late, other := followers[0], followers[1]
+	fallSilent(t, leader, late)
+	closeNode(t, other) // from here on nothing is decided without it
+	// The leader may step down while the follower is still held up, so the proposal goes to whichever node leads by then.
+	waitFor(t, "a commit", func() bool {
+		_, _, err := waitForLeader(t, leader, late).Propose(t.Context(), Call{Command: fsm.CreateTenant{PublicID: "ten_1", Slug: "demo"}})
+		return err == nil
+	})
+}
+
+// TestShutdownAmidSnapshot: a node that is being sent a snapshot does not wait for its end before it ends itself.
+func TestShutdownAmidSnapshot(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	leader, followers := newCluster(t)
+	fallSilent(t, leader, followers[0])
+	closeNode(t, followers[0])
+}
+
+var startRecords = flag.Int("records", 50_000, "how many records BenchmarkStart restores")
+
+// BenchmarkStart verifies and restores the newest snapshot of a data directory, as a start does. It reports the time of
+// one record: keys of 40 bytes, bodies of 200.
+func BenchmarkStart(b *testing.B) {
+	dir := b.TempDir()
+	n := writeSnapshotOf(b, dir, *startRecords)
+	b.ReportAllocs()
+	for b.Loop() {
+		store, err := openSnapshots(dir, slog.New(slog.DiscardHandler))
+		if err != nil {
+			b.Fatal(err)
+		}
+		all, err := store.List()
+		if err != nil {
+			b.Fatal(err)
+		}
+		_, rc, err := store.Open(all[0].ID)
+		if err != nil {
+			b.Fatal(err)
+		}
+		a, _ := newTestApplier()
+		if err := a.Restore(rc); err != nil || a.machine.Records() != n {
+			b.Fatalf("%d records, %v", a.machine.Records(), err)
+		}
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/float64(n), "ns/record")
+}
+
+// writeSnapshotOf makes a snapshot of about that many records the only one of a directory.
+func writeSnapshotOf(b *testing.B, dir string, records int) (n int) {
+	b.Helper()
+	const perEntry = 256
+	a, _ := newTestApplier()
+	body := bytes.Repeat([]byte("x"), 200)
+	for index := uint64(1); n < records; index++ {
+		frames := make([][]byte, perEntry)
+		for i := range frames {
+			frames[i] = fsm.Encode(fsm.Complete{
+				ID:     fsm.RecordID{Tenant: 1, Scope: "orders", Key: fmt.Sprintf("%040d", n)},
+				Status: 200, Headers: []byte("{}"), Body: body, TTLMs: 86_400_000,
+			})
+			n++
+		}
+		a.Apply(commandLog(index, fsm.EncodeEntry(1_800_000_000_000, fsm.BatchID{}, frames...)))
+	}
+	store, err := openSnapshots(dir, slog.New(slog.DiscardHandler))
+	if err != nil {
+		b.Fatal(err)
+	}
+	_, trans := raft.NewInmemTransport("")
+	sink, err := store.Create(raft.SnapshotVersionMax, a.machine.Index(), 1, raft.Configuration{}, 1, trans)
+	if err != nil {
+		b.Fatal(err)
+	}
+	captured, err := a.Snapshot()
+	if err != nil {
+		b.Fatal(err)
+	}
+	if err := captured.Persist(sink); err != nil {
+		b.Fatal(err)
+	}
+	return n
 }

@@ -5,13 +5,19 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/rpc"
+	"os"
+	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/internal/hostdial"
 )
 
 const (
@@ -302,4 +308,145 @@ func (w *wire) Dial(to raft.ServerAddress, timeout time.Duration) (net.Conn, err
 	defer cancel()
 	conn, _, err := w.handshake.dial(ctx, to, streamRaft)
 	return conn, err
+}
+
+// peerDialer connects to the other nodes.
+var peerDialer = hostdial.Dialer{Names: hostdial.Peers, Timeout: dialTimeout}
+
+// located joins a node's id and address as "id@address". Given such a value, dial checks that the node at the address has
+// that id.
+func located(id raft.ServerID, at raft.ServerAddress) raft.ServerAddress {
+	return raft.ServerAddress(id) + "@" + at
+}
+
+// locate splits a value of the form "id@address" into id and address. id is "" for a bare address, at which any node may
+// respond.
+func locate(to raft.ServerAddress) (id raft.ServerID, at string) {
+	if id, at, ok := strings.Cut(string(to), "@"); ok {
+		return raft.ServerID(id), at
+	}
+	return "", string(to)
+}
+
+// dial opens a stream to another node. The parameter `to` is the node's address, either bare or in the form "id@address".
+func (hs *handshake) dial(ctx context.Context, to raft.ServerAddress, kind stream) (net.Conn, hello, error) {
+	id, at := locate(to)
+	conn, err := peerDialer.DialContext(ctx, "tcp", at)
+	if err != nil {
+		return nil, hello{}, err
+	}
+	// A deadline in the past aborts the handshake when ctx ends, whether it is reading or writing.
+	defer context.AfterFunc(ctx, func() { conn.SetDeadline(time.Unix(1, 0)) })()
+	secured, answer, err := hs.shakeHands(ctx, conn, id, kind)
+	if err != nil {
+		conn.Close()
+		return nil, answer, fmt.Errorf("open a stream to %s: %w", to, err)
+	}
+	if ctx.Err() != nil {
+		secured.Close()
+		return nil, answer, fmt.Errorf("open a stream to %s: %w", to, ctx.Err())
+	}
+	return secured, answer, nil
+}
+
+func (hs *handshake) shakeHands(ctx context.Context, conn net.Conn, id raft.ServerID, kind stream) (net.Conn, hello, error) {
+	var certified raft.ServerID
+	if hs.certificates != nil {
+		secured := tls.Client(conn, hs.certificates.client(id))
+		if err := secured.HandshakeContext(ctx); err != nil {
+			return nil, hello{}, fmt.Errorf("%w: %w", errHandshake, err)
+		}
+		conn = secured
+		var err error
+		if certified, err = hs.certificates.peer(secured.ConnectionState()); err != nil {
+			return nil, hello{}, fmt.Errorf("%w: %w", errHandshake, err)
+		}
+	}
+	if err := writeHello(conn, kind, hs.introduce(kind, id)); err != nil {
+		return nil, hello{}, err
+	}
+	_, answer, err := readHello(conn)
+	if hs.certificates == nil && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)) {
+		err = errors.Join(errNotOurs, err) // a node that expects TLS closes the connection in this way
+	}
+	if err != nil {
+		return nil, hello{}, fmt.Errorf("handshake: %w", err)
+	}
+	if certified != "" && certified != answer.NodeID {
+		return nil, answer, fmt.Errorf("%s uses the certificate of %s", answer.NodeID, certified)
+	}
+	return conn, answer, hs.checkResponse(kind, id, answer)
+}
+
+// preauthLimiter counts the connections whose other end has not yet sent its hello, the message with which a node identifies
+// itself. mu guards the counts, and total is always the sum of byHost.
+type preauthLimiter struct {
+	mu     sync.Mutex
+	total  int
+	byHost map[string]int
+}
+
+// enter reports whether one more connection from this host is allowed, and counts it.
+func (r *preauthLimiter) enter(from net.Addr) bool {
+	host := hostOf(from)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.total >= maxUnknownConns || r.byHost[host] >= maxUnknownFromHost {
+		return false
+	}
+	if r.byHost == nil {
+		r.byHost = make(map[string]int)
+	}
+	r.total++
+	r.byHost[host]++
+	return true
+}
+
+func (r *preauthLimiter) leave(from net.Addr) {
+	host := hostOf(from)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.total--
+	r.byHost[host]--
+	if r.byHost[host] == 0 {
+		delete(r.byHost, host)
+	}
+}
+
+func hostOf(a net.Addr) string {
+	host, _, _ := net.SplitHostPort(a.String())
+	return host
+}
+
+// refusalLog logs why connections were rejected, but only once for each host and reason. mu guards the field told.
+type refusalLog struct {
+	mu   sync.Mutex
+	told map[string]bool
+}
+
+// maxRefusalsTold limits how many reasons a refusalLog remembers. When it is full, it starts over.
+const maxRefusalsTold = 64
+
+func (l *refusalLog) note(log *slog.Logger, from net.Addr, err error) {
+	host := hostOf(from)
+	level := slog.LevelWarn
+	if errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, os.ErrDeadlineExceeded) {
+		level = slog.LevelDebug // probably a port check
+	}
+	if broken, ok := errors.AsType[*net.OpError](err); ok {
+		// The text of a net.OpError includes port numbers, which differ for each connection. Keep only the cause, so that a
+		// repeated reason is recognised.
+		err = broken.Err
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	told := host + " " + err.Error()
+	if l.told[told] {
+		return
+	}
+	if l.told == nil || len(l.told) == maxRefusalsTold {
+		l.told = make(map[string]bool)
+	}
+	l.told[told] = true
+	log.Log(context.Background(), level, "rejected a connection from another node", "from", host, "reason", err)
 }
