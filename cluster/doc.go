@@ -21,7 +21,7 @@
 // needs, unless one of them does not respond. There is no leader lease, because a machine that was paused would not notice
 // that its lease has expired.
 //
-// A claim that would change nothing is served like a read (request_claim.go). That is the case if the record is completed,
+// A claim that would change nothing is served like a read (request.go). That is the case if the record is completed,
 // or if another caller holds its lock. So a client that gets a saved result again, or polls for a lock, writes nothing to the
 // log. A request to save a result also writes nothing if that result is already saved, or if the request comes too late.
 //
@@ -39,14 +39,14 @@
 // join one (join.go, join_service.go).
 //
 // A cluster is bootstrapped once. The node with the lowest id proposes a cluster id and the initial voters. Each of these
-// voters agrees to exactly one such proposal, and saves its agreement (bootstrap_binding.go). Only then is raft bootstrapped.
+// voters agrees to exactly one such proposal, and saves its agreement (clusterBinding). Only then is raft bootstrapped.
 // From then on, the cluster's id is part of the gossip label and of every hello, so two clusters never merge.
 //
 // If a cluster has lost its majority, an operator can recover a surviving node (recover.go). That node first takes a new
 // cluster id, so it cannot follow its former peers, lead them or remove them. A node believes that it was removed only if the
 // leader says so, or a majority of the voters in its own configuration does (membership_removal.go). Former peers that come
-// back and meet the recovered node stop serving (recover_superseded.go), and each side reports the other to the operator
-// (recover_rivals.go).
+// back and meet the recovered node stop serving, and each side reports the other to the operator
+// (recover_superseded.go).
 //
 // Gossip only finds addresses. Raft connects to a node by its id, for which the address is looked up (peer_addresses.go). The
 // log decides who is a member. Adding or removing a member takes two steps: first a command, and then a change of raft's
@@ -70,7 +70,7 @@
 //
 // A slow disk is not fatal, but on the leader it delays every write. Each node therefore measures its flushes, and reports
 // them to its peers (disk_flushes.go). A leader transfers leadership if its disk is slow or full, or if its memory is full,
-// provided that a majority of the voters is better off (leader_relief.go).
+// provided that a majority of the voters is better off (leader_transfer.go).
 //
 // # Reporting
 //

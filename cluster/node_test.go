@@ -212,7 +212,7 @@ func noLeaks(t *testing.T) {
 	t.Errorf("%d goroutines are left, such as\n%s", len(left), left[0])
 }
 
-// These tests are not parallel: they count what runs in the whole process.
+// The tests for leaks, which follow, are not parallel: they count what runs in the whole process.
 
 // TestShutdownLeavesNothing runs a cluster through everything that starts goroutines, and shuts it down.
 func TestShutdownLeavesNothing(t *testing.T) {

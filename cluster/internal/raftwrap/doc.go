@@ -16,7 +16,7 @@
 //     followers respond.
 //     (contacts.go, contacts: TestSimStrainedLeader)
 //   - The timeouts of an election are fixed, so no candidate wins if saving a vote takes longer.
-//     (cluster/raft_backoff.go, electionBackoff: TestSimSlowVotes, TestSimBackoffEnds, TestSimPartitionCausesNoBackoff)
+//     (cluster/raft_timeouts.go, electionBackoff: TestSimSlowVotes, TestSimBackoffEnds, TestSimPartitionCausesNoBackoff)
 //   - A new leader's lease starts while its followers may still be saving their votes.
 //     (cluster/raft_timeouts.go, newLeaderPatience: TestSimNewLeaderOutlastsItsLease)
 //   - A node grants a pre-vote for a term in which it has already voted, which splits the vote.
