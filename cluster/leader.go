@@ -40,21 +40,21 @@ const (
 // leadership does the leader's work while raft says that this node leads. It also confirms, for linearizable reads, that the
 // node still leads.
 type leadership struct {
-	cfg         Config
-	log         *slog.Logger
-	wall        func() time.Time
-	metrics     *metrics
-	raft        *raft.Raft
-	notify      <-chan bool // raft sends whether this node leads, at each change
-	transport   *raftwrap.Transport
-	failure     *failure
-	clusterView *clusterView
-	handshake   *handshake
-	state       *State
-	starvation  *starvation
-	proposer    *propose.Proposer
-	peers       *peers
-	tasks       *tasks
+	cfg          Config
+	log          *slog.Logger
+	wall         func() time.Time
+	metrics      *metrics
+	raft         *raft.Raft
+	notify       <-chan bool // raft sends whether this node leads, at each change
+	transport    *raftwrap.Transport
+	failure      *failure
+	clusterView  *clusterView
+	handshake    *handshake
+	state        *State
+	raftTimeouts *raftTimeouts
+	proposer     *propose.Proposer
+	peers        *peers
+	tasks        *tasks
 
 	recoveries *recoveryWatch // nil without a disk
 
@@ -129,7 +129,7 @@ func (l *leadership) leaderLoop(ctx context.Context, duties []func(context.Conte
 // ended before this node could serve.
 func (l *leadership) noteEnd(term uint64) {
 	if l.transferredTerm.Load() != term {
-		l.starvation.losses.note()
+		l.raftTimeouts.losses.note()
 	}
 }
 
@@ -224,7 +224,7 @@ func (l *leadership) proposeFirstEntry(ctx context.Context, start clockStart) er
 	if d.ClusterID == "" {
 		frames = append(frames, fsm.Encode(newClusterIdentity(l.handshake.binding.clusterID())))
 	}
-	frames = append(frames, fsm.Encode(fsm.StartTerm{GraceMs: l.starvation.electionTimeout().Milliseconds()}))
+	frames = append(frames, fsm.Encode(fsm.StartTerm{GraceMs: l.raftTimeouts.electionTimeout().Milliseconds()}))
 	if start.wallOffset != l.state.wallOffset() {
 		frames = append(frames, fsm.Encode(fsm.SetWallOffset{OffsetMs: start.wallOffset.Milliseconds()}))
 	}
@@ -334,7 +334,7 @@ func medianWall(own time.Time, replies []PingReply) time.Time {
 
 // pingAll pings the other voters at the same time and returns their replies.
 func (l *leadership) pingAll(ctx context.Context, voters []raft.Server) []PingReply {
-	ctx, cancel := context.WithTimeout(ctx, l.starvation.electionTimeout())
+	ctx, cancel := context.WithTimeout(ctx, l.raftTimeouts.electionTimeout())
 	defer cancel()
 	replies := make([]*PingReply, len(voters))
 	var asking tasks

@@ -98,7 +98,7 @@ func (l *leadership) awaitSuccessor(ctx context.Context, candidates []raft.Serve
 		// A node that does not serve as leader, or is shutting down, accepts no writes and so cannot add a new entry. It
 		// picks the first candidate that has the whole log instead.
 		if !l.clusterView.IsLeader() || l.clusterView.draining.Load() {
-			ctx, cancel := context.WithTimeout(ctx, l.starvation.electionTimeout())
+			ctx, cancel := context.WithTimeout(ctx, l.raftTimeouts.electionTimeout())
 			defer cancel()
 			return l.firstVoter(ctx, candidates, l.hasWholeLog)
 		}
@@ -112,7 +112,7 @@ func (l *leadership) awaitSuccessor(ctx context.Context, candidates []raft.Serve
 		}
 		began := time.Now()
 		to, err := l.firstVoter(ctx, candidates, keepsUp)
-		if err != nil || time.Since(began) < l.starvation.electionTimeout() {
+		if err != nil || time.Since(began) < l.raftTimeouts.electionTimeout() {
 			return to, err
 		}
 	}
@@ -130,7 +130,7 @@ func (l *leadership) onlyOwnDiskIsSlow() bool {
 	votesLate := func(h peerStatus) bool {
 		report := h.reply.Facts.Flushes
 		stalled := report.Reported && !h.flushedSince(lastBegan)
-		return stalled || flushesPerVote*report.Mean > l.starvation.electionTimeout()
+		return stalled || flushesPerVote*report.Mean > l.raftTimeouts.electionTimeout()
 	}
 	prompt := slices.DeleteFunc(l.peers.fresh(), votesLate)
 	return len(prompt) > len(l.clusterView.voters())/2
@@ -179,10 +179,10 @@ func (l *leadership) yieldTo(to raft.Server, term uint64, ended func() bool) err
 		pollUntil(flushing, func() bool { return l.proposer.Idle() || ended() })
 	}
 
-	ctx, cancel := context.WithTimeout(context.Background(), l.starvation.electionTimeout())
+	ctx, cancel := context.WithTimeout(context.Background(), l.raftTimeouts.electionTimeout())
 	defer cancel()
 	// Catching up may use only two thirds of the time, because the election needs the rest.
-	catchingUp, cancel := context.WithTimeout(ctx, l.starvation.electionTimeout()*2/3)
+	catchingUp, cancel := context.WithTimeout(ctx, l.raftTimeouts.electionTimeout()*2/3)
 	defer cancel()
 	if !pollUntil(catchingUp, l.proposer.Idle) {
 		return errors.New("the entry in flight was not committed in time")

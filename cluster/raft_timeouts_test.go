@@ -25,10 +25,10 @@ func TestSimTimeoutsKeepSnapshotSettings(t *testing.T) {
 		defer done.Store(true)
 		adapting.Go(func() {
 			for !done.Load() {
-				n.starvation.note(time.Now())
-				n.starvation.adaptTimeouts()
-				n.starvation.note(time.Time{})
-				n.starvation.adaptTimeouts()
+				n.raftTimeouts.note(time.Now())
+				n.raftTimeouts.adaptTimeouts()
+				n.raftTimeouts.note(time.Time{})
+				n.raftTimeouts.adaptTimeouts()
 			}
 		})
 		for round := range 200_000 {

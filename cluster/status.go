@@ -39,7 +39,7 @@ func (n *Node) Readiness() []Check {
 		n.checkMembership(),
 		n.checkLeader(),
 		applied,
-		{Name: "processor", OK: true, Detail: choose(n.starvation.isStarved(), "this process is starved of CPU time", "")},
+		{Name: "processor", OK: true, Detail: choose(n.raftTimeouts.isStarved(), "this process is starved of CPU time", "")},
 		n.checkDisk(),
 	}
 }
