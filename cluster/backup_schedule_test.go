@@ -21,6 +21,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/syllecta/syllecta/cluster/internal/autobackup"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -193,15 +194,20 @@ func TestNewNodeKeepsTheBackupsOfTheLostCluster(t *testing.T) {
 			lostID := lost.Directory().ClusterID
 			closeNode(t, lost)
 			good := stored()
-			if len(good) == 0 || len(good) > 2 || log.has("another cluster") { // the node may have closed before a rotation
-				t.Fatalf("the first cluster keeps %d backups, and logs %v", len(good), log.all())
+			assert.MustNotEqual(t, "backups of the first cluster", len(good), 0)
+			if len(good) > 2 { // the node may have closed before a rotation
+				t.Fatalf("the first cluster keeps %d backups, want at most 2; it logs %v", len(good), log.all())
+			}
+			if log.has("another cluster") {
+				t.Fatalf("the first cluster reports another cluster: %v", log.all())
 			}
 			for name, content := range good {
 				if encrypted {
 					content = inverted(content)
 				}
-				if held, err := Inspect(bytes.NewReader(content)); err != nil || held.State.ClusterID != lostID || strings.HasSuffix(name, ".age") != encrypted {
-					t.Errorf("%s is of the cluster %q, %v", name, held.State.ClusterID, err)
+				if held, err := Inspect(bytes.NewReader(content)); assert.NoError(t, "inspect "+name, err) {
+					assert.Equal(t, name+": cluster", held.State.ClusterID, lostID)
+					assert.Equal(t, name+" ends in .age", strings.HasSuffix(name, ".age"), encrypted)
 				}
 			}
 
@@ -213,9 +219,16 @@ func TestNewNodeKeepsTheBackupsOfTheLostCluster(t *testing.T) {
 				}
 			}
 			others := n.ownFacts.get().Backups.Others
-			if others.Count != int64(len(good)) || good[others.Newest] == nil || others.ClusterID != lostID || others.Place != place ||
-				others.Recovered || testutil.ToFloat64(n.schedule.Metrics.Others) != float64(len(good)) || !log.has(others.Newest) {
-				t.Errorf("the node reports %+v, and logs %v", others, log.all())
+			assert.Equal(t, "other backups", others.Count, int64(len(good)))
+			if good[others.Newest] == nil {
+				t.Errorf("the newest other backup is %q, want one of the lost cluster", others.Newest)
+			}
+			assert.Equal(t, "their cluster", others.ClusterID, lostID)
+			assert.Equal(t, "their place", others.Place, place)
+			assert.Equal(t, "recovered", others.Recovered, false)
+			assert.Equal(t, "metric of other backups", testutil.ToFloat64(n.schedule.Metrics.Others), float64(len(good)))
+			if !log.has(others.Newest) {
+				t.Errorf("the log does not name %q: %v", others.Newest, log.all())
 			}
 			for name := range good {
 				if err := remove(name); err != nil {
@@ -268,9 +281,10 @@ func TestHangingBucket(t *testing.T) {
 	}))
 	waitFor(t, "an upload", func() bool { _, puts := bucket.copy(); return puts > 0 })
 	awaitBackupsIn(t, n, log, dir, 1)
-	if f := n.ownFacts.get(); f.BackupAtMs != 0 || f.Backups.Bucket != bucket.String() || testutil.ToFloat64(n.schedule.Metrics.LastSuccess) != 0 {
-		t.Errorf("the node reports a backup at %d in %q", f.BackupAtMs, f.Backups.Bucket)
-	}
+	facts := n.ownFacts.get()
+	assert.Equal(t, "time of the last backup", facts.BackupAtMs, 0)
+	assert.Equal(t, "bucket", facts.Backups.Bucket, bucket.String())
+	assert.Equal(t, "metric of the last success", testutil.ToFloat64(n.schedule.Metrics.LastSuccess), 0)
 	closeNode(t, n)
 }
 
@@ -413,9 +427,18 @@ func TestBackupsOfARemovedNode(t *testing.T) {
 	for i, want := range []int64{1, 1, 0} {
 		b, s := backupsOf(leader, places[i])
 		own, err := s.Survey(t.Context())
-		if got := leader.ownFacts.get().Backups.Removed; err != nil || len(own) > 0 || got.Count != want || (got.Nodes == gone) != (want > 0) ||
-			testutil.ToFloat64(b.schedule.Metrics.Removed) != float64(want) {
-			t.Errorf("place %d: the node reports %+v and would rotate %v, %v", i, got, own, err)
+		place := fmt.Sprint("place ", i)
+		if !assert.NoError(t, place+": survey", err) {
+			continue
 		}
+		got := leader.ownFacts.get().Backups.Removed
+		assert.Equal(t, place+": backups to rotate", len(own), 0)
+		assert.Equal(t, place+": backups of removed nodes", got.Count, want)
+		if want > 0 {
+			assert.Equal(t, place+": removed nodes", got.Nodes, gone)
+		} else {
+			assert.NotEqual(t, place+": removed nodes", got.Nodes, gone)
+		}
+		assert.Equal(t, place+": metric", testutil.ToFloat64(b.schedule.Metrics.Removed), float64(want))
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/syllecta/syllecta/cluster/internal/autobackup"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestBackupHasWhatWasAcknowledged: a backup taken from any node holds what was acknowledged before it began.
@@ -26,14 +27,19 @@ func TestBackupHasWhatWasAcknowledged(t *testing.T) {
 		mustPropose(t, leader, complete(record(fmt.Sprint("more ", i)), "1"))
 		held, err := Inspect(bytes.NewReader(backupOf(t, n)))
 		s := held.State
-		if err != nil || s.Records != 2+i || s.Locks != 1 || s.Tenants != 1 || s.Keys != 1 {
-			t.Errorf("%s: %+v, %v", n.ID(), held, err)
+		if !assert.NoError(t, n.ID()+": inspect", err) {
+			continue
 		}
-		if held.Backup.Index != held.State.Index || held.Backup.ClockMs != held.State.ClockMs ||
-			held.Backup.Epoch != held.State.Epoch || held.Backup.FeatureLevel != held.State.FeatureLevel ||
-			held.Backup.ClusterID != held.State.ClusterID || time.Since(held.Backup.TakenAt) > time.Hour {
-			t.Errorf("the backup says %+v of %+v", held.Backup, held.State)
-		}
+		assert.Equal(t, n.ID()+": records", s.Records, 2+i)
+		assert.Equal(t, n.ID()+": locks", s.Locks, 1)
+		assert.Equal(t, n.ID()+": tenants", s.Tenants, 1)
+		assert.Equal(t, n.ID()+": keys", s.Keys, 1)
+		assert.Equal(t, n.ID()+": backup's index", held.Backup.Index, s.Index)
+		assert.Equal(t, n.ID()+": backup's clock", held.Backup.ClockMs, s.ClockMs)
+		assert.Equal(t, n.ID()+": backup's epoch", held.Backup.Epoch, s.Epoch)
+		assert.Equal(t, n.ID()+": backup's feature level", held.Backup.FeatureLevel, s.FeatureLevel)
+		assert.Equal(t, n.ID()+": backup's cluster", held.Backup.ClusterID, s.ClusterID)
+		assert.AtMost(t, n.ID()+": backup's age", time.Since(held.Backup.TakenAt), time.Hour)
 	}
 }
 
@@ -82,8 +88,10 @@ func TestInspectDataDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	held, err := Inspect(bytes.NewReader(b))
-	if err != nil || held.Backup != nil || held.State.Tenants != 1 || held.State.Records == 0 {
-		t.Errorf("%+v, %v", held, err)
+	if assert.NoError(t, "inspect", err) {
+		assert.Equal(t, "backup info", held.Backup, nil)
+		assert.Equal(t, "tenants", held.State.Tenants, 1)
+		assert.NotEqual(t, "records", held.State.Records, 0)
 	}
 	n := openNode(t, Config{BootstrapExpect: 1})
 	waitForLeader(t, n)
@@ -172,8 +180,9 @@ func TestScheduledBackups(t *testing.T) {
 		}
 	}
 	own, err := ownBackups(t, n)
-	if err != nil || len(own) != cfg.BackupKeep || len(names) != len(foreign)+len(own) {
-		t.Errorf("kept %v of %v, %v", own, names, err)
+	if assert.NoError(t, "list own backups", err) {
+		assert.Equal(t, fmt.Sprint("own backups among ", names), len(own), cfg.BackupKeep)
+		assert.Equal(t, fmt.Sprint("number of files in ", names), len(names), len(foreign)+len(own))
 	}
 	for _, b := range own {
 		checkBackupFile(t, filepath.Join(dir, b.Name))

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var epoch = time.Date(2026, 11, 23, 12, 0, 0, 0, time.UTC)
@@ -31,9 +32,12 @@ func TestClockSetRunsAtRealTime(t *testing.T) {
 		c.set(epoch, 2)
 		time.Sleep(time.Hour)
 		now, term := c.reading()
-		if term != 2 || !now.Equal(epoch.Add(time.Hour)) || c.nowMs() != epoch.Add(time.Hour).UnixMilli() {
-			t.Fatalf("after an hour: %v, term %d", now, term)
+		want := epoch.Add(time.Hour)
+		assert.Equal(t, "term", term, 2)
+		if !now.Equal(want) {
+			t.Errorf("reading after an hour = %v, want %v", now, want)
 		}
+		assert.Equal(t, "nowMs after an hour", c.nowMs(), want.UnixMilli())
 	})
 }
 
@@ -198,8 +202,9 @@ func TestCarriedClock(t *testing.T) {
 		"of no such state":    {[]PingReply{carried("b", 1, time.Hour), carried("c", 3, time.Hour)}, 0},
 	} {
 		got, ok := carriedClock(tc.replies, 2, 5)
-		if ok != (tc.want != 0) || ok && !got.Equal(epoch.Add(tc.want)) {
-			t.Errorf("%s: %v, %v, want %v", name, got, ok, epoch.Add(tc.want))
+		assert.Equal(t, name+": carried", ok, tc.want != 0)
+		if ok {
+			assert.Equal(t, name+": time since the epoch", got.Sub(epoch), tc.want)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -135,8 +136,9 @@ func TestSuccession(t *testing.T) {
 		}
 		terms = append(terms, leader.clusterView.readyTerm.Load())
 		v, _, err := leader.Read(t.Context(), id)
-		if err != nil || v.State != fsm.StateLocked || v.LeaseEndMs < granted.LeaseEndMs {
-			t.Errorf("%+v, %v", v, err)
+		if assert.NoError(t, "read", err) {
+			assert.Equal(t, "state", v.State, fsm.StateLocked)
+			assert.AtLeast(t, "end of the lease", v.LeaseEndMs, granted.LeaseEndMs)
 		}
 		if got := mustPropose(t, leader, claim(id, "owner")); !got.Reentered || got.Fence != granted.Fence {
 			t.Errorf("%+v, first %+v", got, granted)
@@ -183,9 +185,10 @@ func TestDrain(t *testing.T) {
 		t.Error("took a proposal")
 	}
 	waitForLeader(t, followers...)
-	if checks := leader.Readiness(); checks[0].Name != "running" || checks[0].OK || checks[0].Detail != "shutting down" {
-		t.Errorf("%+v", checks)
-	}
+	running := leader.Readiness()[0]
+	assert.Equal(t, "first check", running.Name, "running")
+	assert.Equal(t, "first check passes", running.OK, false)
+	assert.Equal(t, "first check's detail", running.Detail, "shutting down")
 	waitFor(t, "the drained node to follow", func() bool {
 		return !leader.IsLeader() && leader.Status().Role == "follower"
 	})
@@ -198,24 +201,34 @@ func TestStatus(t *testing.T) {
 	id := fsm.RecordID{Tenant: newTenant(t, leader), Scope: "orders", Key: "1"}
 	mustPropose(t, leader, claim(id, "owner"))
 	want := leader.Status()
-	if want.Role != "leader" || want.LeaderID != leader.ID() || want.LeaderURL != leader.cfg.HTTPURL || want.Locks != 1 ||
-		want.ClusterID == "" || want.Digest == 0 || want.ClockMs == 0 || len(want.Nodes) != 3 {
-		t.Errorf("%+v", want)
-	}
+	assert.Equal(t, "role", want.Role, "leader")
+	assert.Equal(t, "leader", want.LeaderID, leader.ID())
+	assert.Equal(t, "leader's URL", want.LeaderURL, leader.cfg.HTTPURL)
+	assert.Equal(t, "locks", want.Locks, 1)
+	assert.NotEqual(t, "cluster", want.ClusterID, "")
+	assert.NotEqual(t, "digest", want.Digest, 0)
+	assert.NotEqual(t, "clock", want.ClockMs, 0)
+	assert.Equal(t, "nodes", len(want.Nodes), 3)
 	for _, f := range followers {
 		if err := f.CatchUp(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		got := f.Status()
-		if got.Role != "follower" || got.LeaderID != want.LeaderID || got.ClusterID != want.ClusterID ||
-			got.AppliedIndex < want.AppliedIndex || got.ClockMs < want.ClockMs || got.Locks != 1 ||
-			got.AppliedIndex == want.AppliedIndex && got.Digest != want.Digest {
-			t.Errorf("%+v, the leader's %+v", got, want)
+		assert.Equal(t, f.ID()+": role", got.Role, "follower")
+		assert.Equal(t, f.ID()+": leader", got.LeaderID, want.LeaderID)
+		assert.Equal(t, f.ID()+": cluster", got.ClusterID, want.ClusterID)
+		assert.AtLeast(t, f.ID()+": applied index", got.AppliedIndex, want.AppliedIndex)
+		assert.AtLeast(t, f.ID()+": clock", got.ClockMs, want.ClockMs)
+		assert.Equal(t, f.ID()+": locks", got.Locks, 1)
+		if got.AppliedIndex == want.AppliedIndex {
+			assert.Equal(t, f.ID()+": digest", got.Digest, want.Digest)
 		}
 		for _, p := range got.Nodes {
-			if !p.Reachable || p.HTTPURL == "" || p.LastSeen > peerFresh || p.ClockOffset.Abs() > time.Minute {
-				t.Errorf("%s of %+v", f.ID(), p)
-			}
+			peer := p.ID + " as seen by " + f.ID()
+			assert.Equal(t, peer+": reachable", p.Reachable, true)
+			assert.NotEqual(t, peer+": URL", p.HTTPURL, "")
+			assert.AtMost(t, peer+": last seen", p.LastSeen, peerFresh)
+			assert.AtMost(t, peer+": clock offset", p.ClockOffset.Abs(), time.Minute)
 		}
 	}
 	closeNode(t, followers[0])
@@ -238,9 +251,11 @@ func TestStatusAfterAKill(t *testing.T) {
 	server, _ := n.clusterView.serverOf(leader.clusterView.self)
 	closeNode(t, leader)
 	n.peers.ping(t.Context(), server)
-	if got := n.memberStatus(leader.clusterView.self); got.Reachable || got.Healthy || got.Role != "" || got.LastSeen < 0 {
-		t.Errorf("a node that has just ended: %+v", got)
-	}
+	ended := n.memberStatus(leader.clusterView.self)
+	assert.Equal(t, "ended node: reachable", ended.Reachable, false)
+	assert.Equal(t, "ended node: healthy", ended.Healthy, false)
+	assert.Equal(t, "ended node: role", ended.Role, "")
+	assert.AtLeast(t, "ended node: last seen", ended.LastSeen, 0)
 }
 
 // TestOneLeader: of several members that say they lead, the one of the latest term does.
@@ -250,9 +265,9 @@ func TestOneLeader(t *testing.T) {
 		{ID: "n0", Role: "leader", Term: 3}, {ID: "n1", Role: "follower", Term: 5}, {ID: "n2", Role: "leader", Term: 4},
 	}
 	keepOneLeader(nodes)
-	if nodes[0].Role != "" || nodes[1].Role != "follower" || nodes[2].Role != "leader" {
-		t.Errorf("%+v", nodes)
-	}
+	assert.Equal(t, "role of n0", nodes[0].Role, "")
+	assert.Equal(t, "role of n1", nodes[1].Role, "follower")
+	assert.Equal(t, "role of n2", nodes[2].Role, "leader")
 }
 
 // TestOutvotedNodeStops falsifies one node's state: it notices that the others differ, and ends.
@@ -348,9 +363,9 @@ func TestBelowFloor(t *testing.T) {
 		}
 	}
 	free, total, err := diskSpace(t.TempDir())
-	if err != nil || free <= 0 || total < free {
-		t.Errorf("%d of %d bytes free, %v", free, total, err)
-	}
+	assert.Must(t, err)
+	assert.Greater(t, "free bytes", free, 0)
+	assert.AtLeast(t, "total bytes", total, free)
 }
 
 // TestMetricsLint holds the names and helps of the metrics to the rules, and looks for each of them.
@@ -388,4 +403,14 @@ syllecta_raft_voters 1
 `), "syllecta_raft_leader", "syllecta_raft_voters"); err != nil {
 		t.Error(err)
 	}
+}
+
+// wantErrorWith checks that the error's message contains the part. Unlike assert.ErrorContains, it names the case.
+func wantErrorWith(t *testing.T, what string, err error, part string) {
+	t.Helper()
+	if err == nil {
+		t.Errorf("%s: got no error, want one that contains %q", what, part)
+		return
+	}
+	assert.Contains(t, what+": error", err.Error(), part)
 }

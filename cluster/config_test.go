@@ -3,6 +3,8 @@ package cluster
 import (
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestConfigValidate(t *testing.T) {
@@ -30,8 +32,10 @@ func TestConfigValidate(t *testing.T) {
 		}.withDefaults()
 		tc.spoil(&cfg)
 		err := cfg.validate()
-		if (err == nil) != (tc.refusal == "") || err != nil && !strings.Contains(err.Error(), tc.refusal) {
-			t.Errorf("%s: %v", name, err)
+		if tc.refusal == "" {
+			assert.NoError(t, name, err)
+		} else {
+			wantErrorWith(t, name, err, tc.refusal)
 		}
 	}
 }
@@ -39,11 +43,13 @@ func TestConfigValidate(t *testing.T) {
 func TestConfigDefaults(t *testing.T) {
 	t.Parallel()
 	c := Config{RaftAddr: "a:1", GossipAddr: "g:1"}.withDefaults()
-	if c.RaftAdvertise != "a:1" || c.GossipAdvertise != "g:1" || c.ClusterName != DefaultClusterName ||
-		c.StoreDeadline != DefaultStoreDeadline || c.DiskFreeFloor != DefaultDiskFreeFloor ||
-		c.Logger == nil || c.Metrics == nil {
-		t.Errorf("%+v", c)
-	}
+	assert.Equal(t, "RaftAdvertise", c.RaftAdvertise, "a:1")
+	assert.Equal(t, "GossipAdvertise", c.GossipAdvertise, "g:1")
+	assert.Equal(t, "ClusterName", c.ClusterName, DefaultClusterName)
+	assert.Equal(t, "StoreDeadline", c.StoreDeadline, DefaultStoreDeadline)
+	assert.Equal(t, "DiskFreeFloor", c.DiskFreeFloor, DefaultDiskFreeFloor)
+	assert.NotEqual(t, "Logger", c.Logger, nil)
+	assert.NotEqual(t, "Metrics", c.Metrics, nil)
 	if c.electionTimeout() != baseElectionTimeout || c.leaderLease() != baseLeaderLease {
 		t.Errorf("timeouts %v, %v", c.electionTimeout(), c.leaderLease())
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -132,9 +133,9 @@ func TestBallastOnDisk(t *testing.T) {
 
 	filler := fillUp(t, dir)
 	tendNow(t, b, 256*mib)
-	if b.held.Load() != 0 || free() != 2*mib || b.spent() {
-		t.Fatalf("%d held, %d free, spent %v: the ballast was not given up", b.held.Load(), free(), b.spent())
-	}
+	assert.MustEqual(t, "ballast held on a full disk", b.held.Load(), 0)
+	assert.MustEqual(t, "free bytes after its release", free(), 2*mib)
+	assert.MustEqual(t, "ballast spent", b.spent(), false)
 	// The floor is 5 MiB here, and twice the ballast comes on top: with less than 9 MiB free it is not reserved.
 	for _, c := range []struct {
 		free int64
@@ -276,9 +277,15 @@ func testStoreOnAFullDisk(t *testing.T, kind, dir string) {
 	for index := uint64(1); index <= last; index++ {
 		var got raft.Log
 		want := written(index)
-		if err := logs.GetLog(index, &got); err != nil || got.Term != want.Term || !bytes.Equal(got.Data, want.Data) ||
-			!bytes.Equal(got.Extensions, want.Extensions) {
+		switch err := logs.GetLog(index, &got); {
+		case err != nil:
 			t.Fatalf("entry %d of %d: %v", index, last, err)
+		case got.Term != want.Term:
+			t.Fatalf("entry %d of %d: term = %d, want %d", index, last, got.Term, want.Term)
+		case !bytes.Equal(got.Data, want.Data):
+			t.Fatalf("entry %d of %d: its %d bytes of data differ from the %d written", index, last, len(got.Data), len(want.Data))
+		case !bytes.Equal(got.Extensions, want.Extensions):
+			t.Fatalf("entry %d of %d: extensions = %x, want %x", index, last, got.Extensions, want.Extensions)
 		}
 	}
 	if term, err := stable.GetUint64([]byte("CurrentTerm")); err != nil || term != last {

@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -44,9 +45,10 @@ func TestNodeWithLostFilesStops(t *testing.T) {
 			}
 			waitFor(t, "the node to stop", func() bool { return len(stopped) > 0 })
 			err := <-stopped
-			if !errors.Is(err, logstore.ErrLost) && !strings.Contains(err.Error(), "was deleted") || !strings.Contains(err.Error(), paths[0]) {
-				t.Error(err)
+			if !errors.Is(err, logstore.ErrLost) {
+				assert.ErrorContains(t, err, "was deleted")
 			}
+			assert.ErrorContains(t, err, paths[0])
 		})
 	}
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -90,9 +91,10 @@ func TestNonVoter(t *testing.T) {
 	}
 	_, err := leader.TransferLeadership(t.Context(), n.ID())
 	wantRefused(t, err, ReasonNoVote, n.ID())
-	if got, err := leader.PromoteNode(t.Context(), n.ID()); err != nil || !got.Voter || got.NonVoter {
-		t.Fatalf("%+v, %v", got, err)
-	}
+	promoted, err := leader.PromoteNode(t.Context(), n.ID())
+	assert.Must(t, err)
+	assert.MustEqual(t, "Voter after the promotion", promoted.Voter, true)
+	assert.MustEqual(t, "NonVoter after the promotion", promoted.NonVoter, false)
 	if to, err := leader.TransferLeadership(t.Context(), n.ID()); err != nil || to != n.ID() {
 		t.Fatalf("%q, %v", to, err)
 	}
@@ -111,9 +113,10 @@ func TestAddNode(t *testing.T) {
 	}
 	_, err := leader.AddNode(t.Context(), freeAddr(t), false)
 	wantRefused(t, err, ReasonUnreachable)
-	if got, err := leader.AddNode(t.Context(), n.cfg.RaftAddr, false); err != nil || got.ID != n.ID() || got.Voter {
-		t.Fatalf("%+v, %v", got, err)
-	}
+	added, err := leader.AddNode(t.Context(), n.cfg.RaftAddr, false)
+	assert.Must(t, err)
+	assert.MustEqual(t, "added node", added.ID, n.ID())
+	assert.MustEqual(t, "added node votes", added.Voter, false)
 	waitFor(t, "it to vote", func() bool { return ready(n) && leader.memberStatus(n.clusterView.self).Voter })
 	if got, err := leader.AddNode(t.Context(), n.cfg.RaftAddr, false); err != nil || !got.Voter {
 		t.Errorf("again: %+v, %v", got, err)
@@ -132,9 +135,11 @@ func TestRemove(t *testing.T) {
 	gone := followers[0]
 	at := slices.IndexFunc(hosts, func(h *host) bool { return h.node == gone })
 	plan, err := leader.PlanRemoval(gone.ID())
-	if err != nil || !plan.Safe || !plan.Voter || plan.Voters != 2 || plan.Quorum != 2 {
-		t.Fatalf("%+v, %v", plan, err)
-	}
+	assert.Must(t, err)
+	assert.MustEqual(t, "removal is safe", plan.Safe, true)
+	assert.MustEqual(t, "node is a voter", plan.Voter, true)
+	assert.MustEqual(t, "remaining voters", plan.Voters, 2)
+	assert.MustEqual(t, "quorum", plan.Quorum, 2)
 	by := fsm.Actor{Name: "admin", Role: "admin", RequestID: "r", Address: "192.0.2.1"}
 	if _, err := leader.RemoveNode(t.Context(), gone.ID(), RemoveOptions{By: by}); err != nil {
 		t.Fatal(err)
@@ -142,8 +147,9 @@ func TestRemove(t *testing.T) {
 	// The leader enters the founders in the background, so their entries may follow the removal.
 	entries, _ := leader.AuditLog(0, 1000)
 	removals := slices.DeleteFunc(slices.Clone(entries), func(e fsm.AuditEntry) bool { return e.Action != "member.remove" })
-	if len(removals) != 1 || removals[0].Target != gone.ID() || removals[0].By != by {
-		t.Errorf("audited as %+v", entries)
+	if assert.Equal(t, fmt.Sprintf("removals among %+v", entries), len(removals), 1) {
+		assert.Equal(t, "audited target", removals[0].Target, gone.ID())
+		assert.Equal(t, "audited actor", removals[0].By, by)
 	}
 	if got := leader.Status(); got.Voters != 2 {
 		t.Errorf("%+v", got)
@@ -272,9 +278,9 @@ func TestRemoveGuards(t *testing.T) {
 	_, err = leader.RemoveNode(t.Context(), alive.ID(), RemoveOptions{})
 	wantRefused(t, err, ReasonQuorumAtRisk, "2 voters, of which 1 are healthy and 2 are needed")
 	plan, err := leader.RemoveNode(t.Context(), dead.ID(), RemoveOptions{})
-	if err != nil || plan.Voters != 2 || plan.Healthy != 2 {
-		t.Fatalf("%+v, %v", plan, err)
-	}
+	assert.Must(t, err)
+	assert.MustEqual(t, "remaining voters", plan.Voters, 2)
+	assert.MustEqual(t, "healthy voters", plan.Healthy, 2)
 	if _, err := leader.RemoveNode(t.Context(), alive.ID(), RemoveOptions{}); err != nil {
 		t.Fatal(err)
 	}
@@ -343,9 +349,9 @@ func TestAddressesChange(t *testing.T) {
 		h.cfg.Join = seeds
 	}
 	leader, _ = formed(t, startAll(t, hosts))
-	if leader.Status().ClusterID != clusterID || leader.Directory().Tenant(1) == nil || len(leader.clusterView.voters()) != 3 {
-		t.Errorf("%+v", leader.Status())
-	}
+	assert.Equal(t, "cluster", leader.Status().ClusterID, clusterID)
+	assert.NotEqual(t, "tenant 1", leader.Directory().Tenant(1), nil)
+	assert.Equal(t, "voters", len(leader.clusterView.voters()), 3)
 	waitFor(t, "the configuration to follow", func() bool {
 		for _, s := range leader.clusterView.servers() {
 			if !slices.Contains(seeds, string(s.Address)) {
@@ -376,9 +382,9 @@ func TestTwoClustersNeverMerge(t *testing.T) {
 	waitFor(t, "it to say so", func() bool {
 		return logs.has("WARN", "rejected peer", "peer=n0", "another cluster with the same name")
 	})
-	if n.Status().ClusterID == a[0].node.Status().ClusterID || len(n.clusterView.voters()) != 2 || len(a[0].node.clusterView.voters()) != 2 {
-		t.Errorf("%+v and %+v", n.Status(), a[0].node.Status())
-	}
+	assert.NotEqual(t, "cluster of the restarted node", n.Status().ClusterID, a[0].node.Status().ClusterID)
+	assert.Equal(t, "voters of its cluster", len(n.clusterView.voters()), 2)
+	assert.Equal(t, "voters of the other cluster", len(a[0].node.clusterView.voters()), 2)
 }
 
 // TestBindingIsKept: a node that has agreed to bootstrap a cluster is bound to it until its disk is emptied.

@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestIdentity(t *testing.T) {
@@ -51,8 +53,10 @@ func TestIdentity(t *testing.T) {
 					t.Errorf("%q does not say %q", err, w)
 				}
 			}
-			if again, err := identity(dir, ""); tc.refusal == nil && (again != got || err != nil) {
-				t.Errorf("then %q, %v", again, err)
+			again, err := identity(dir, "")
+			if tc.refusal == nil {
+				assert.Must(t, err)
+				assert.Equal(t, "id at the next start", again, got)
 			}
 		})
 	}
@@ -63,9 +67,9 @@ func TestIdentityIsDrawn(t *testing.T) {
 	seen := make(map[string]bool)
 	for range 20 {
 		id, err := identity(t.TempDir(), "")
-		if err != nil || !namePattern.MatchString(id) || seen[id] {
-			t.Fatalf("%q, %v", id, err)
-		}
+		assert.Must(t, err)
+		assert.MustMatch(t, id, namePattern.String())
+		assert.MustEqual(t, id+" was drawn before", seen[id], false)
 		seen[id] = true
 	}
 }
@@ -105,8 +109,9 @@ func TestTicketKeyIsKept(t *testing.T) {
 	if err := os.WriteFile(path, first[:5], 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if again, err := keptTicketKey(dir); err != nil || len(again) != ticketKeyBytes || string(again) == string(first) {
-		t.Errorf("after it was damaged: %d bytes, %v", len(again), err)
+	if again, err := keptTicketKey(dir); assert.NoError(t, "replace the damaged key", err) {
+		assert.Equal(t, "length of the new key", len(again), ticketKeyBytes)
+		assert.NotEqual(t, "new key", string(again), string(first))
 	}
 }
 

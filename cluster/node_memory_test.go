@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestRestoreNeedsMemory(t *testing.T) {
@@ -84,8 +86,14 @@ func TestSnapshotDisplacesTheOldState(t *testing.T) {
 		}
 		err := a.Restore(io.NopCloser(io.MultiReader(bytes.NewReader(file[:1]), peek(func() { dropped = a.machine != old }), rest)))
 		a.read(func(m *fsm.Machine) {
-			if dropped != c.exceedsMemory || (err != nil) != c.broken || (m.Records() == 0) != c.broken {
-				t.Errorf("%+v: dropped %v, %d records, %v", c, dropped, m.Records(), err)
+			name := fmt.Sprintf("%+v", c)
+			assert.Equal(t, name+": old state dropped", dropped, c.exceedsMemory)
+			if c.broken {
+				assert.NotEqual(t, name+": error", err, nil)
+				assert.Equal(t, name+": records", m.Records(), 0)
+			} else {
+				assert.NoError(t, name, err)
+				assert.NotEqual(t, name+": records", m.Records(), 0)
 			}
 		})
 		if c.exceedsMemory && c.broken {

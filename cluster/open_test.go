@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -87,9 +88,10 @@ func TestSingleNode(t *testing.T) {
 	tenant := newTenant(t, n)
 	id := fsm.RecordID{Tenant: tenant, Scope: "orders", Key: "1"}
 	results, receipt, err := n.Propose(t.Context(), Call{Command: claim(id, "a")})
-	if err != nil || results[0].Outcome != fsm.Granted || receipt.Index == 0 || receipt.Term == 0 {
-		t.Fatalf("claim: %+v %+v %v", results, receipt, err)
-	}
+	assert.Must(t, err)
+	assert.MustEqual(t, "outcome of the claim", results[0].Outcome, fsm.Granted)
+	assert.MustNotEqual(t, "receipt's index", receipt.Index, 0)
+	assert.MustNotEqual(t, "receipt's term", receipt.Term, 0)
 	v, _, err := n.Read(t.Context(), id)
 	if err != nil || v.State != fsm.StateLocked {
 		t.Fatalf("read: %+v %v", v, err)

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/memberlist"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // gossipKey is a key whose every byte is b.
@@ -70,11 +72,10 @@ func TestLoadGossipKeys(t *testing.T) {
 			t.Fatal(err)
 		}
 		g, err := loadGossipKeys(path)
-		if tc.want == "" && (err != nil || g.primary() != "72cd6e84") {
-			t.Errorf("%s: got %v", name, err)
-		}
-		if tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
-			t.Errorf("%s: got %v, want %q", name, err, tc.want)
+		if tc.want != "" {
+			wantErrorWith(t, name, err, tc.want)
+		} else if assert.NoError(t, name, err) {
+			assert.Equal(t, name+": primary key", g.primary(), "72cd6e84")
 		}
 		if err != nil && strings.Contains(err.Error(), strings.TrimSpace(line(1))) {
 			t.Errorf("%s: the error shows the key: %v", name, err)
@@ -128,9 +129,9 @@ func TestReloadOfBrokenKeys(t *testing.T) {
 	t.Parallel()
 	g, path := newGossipKeys(t, 1, 2)
 	writeFile(t, path, []byte("nonsense\n"))
-	if changed, err := g.reload(); changed || err == nil || !strings.Contains(err.Error(), "line 1") {
-		t.Errorf("got %v, %v", changed, err)
-	}
+	changed, err := g.reload()
+	assert.Equal(t, "changed", changed, false)
+	assert.ErrorContains(t, err, "line 1")
 	if changed, err := g.reload(); changed || err != nil {
 		t.Errorf("reported once more: %v, %v", changed, err)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // newerEntry is an intact entry of a version that this build does not know.
@@ -65,9 +66,9 @@ func TestHalt(t *testing.T) {
 			if got := a.Apply(commandLog(3, fsm.EncodeEntry(2_000, fsm.BatchID{}))); got != errHalted {
 				t.Errorf("Apply behind it returned %v", got)
 			}
-			if a.machine.Index() != 1 || a.machine.Digest() != before || a.applied.get() != 1 {
-				t.Errorf("index %d, applied %d", a.machine.Index(), a.applied.get())
-			}
+			assert.Equal(t, "machine's index", a.machine.Index(), 1)
+			assert.Equal(t, "digest", a.machine.Digest(), before)
+			assert.Equal(t, "applied index", a.applied.get(), 1)
 			if _, err := a.Snapshot(); !errors.Is(err, errHalted) {
 				t.Errorf("a halted state was captured: %v", err)
 			}

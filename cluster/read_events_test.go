@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/rowstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // newSource adds a source of the tenant.
@@ -54,8 +55,9 @@ func TestEvents(t *testing.T) {
 		<-n.EventsChanged()
 	}
 	page, err := leader.ListEvents(t.Context(), fsm.EventQuery{Tenant: tenant, Limit: 2})
-	if err != nil || len(page.Events) != 2 || page.Next == 0 {
-		t.Errorf("%+v, %v", page, err)
+	if assert.NoError(t, "list events", err) {
+		assert.Equal(t, "listed events", len(page.Events), 2)
+		assert.NotEqual(t, "next page", page.Next, 0)
 	}
 	var scanned string
 	for query, pages := (fsm.EventQuery{Tenant: tenant}), 0; pages == 0 || query.Before != 0; pages++ {
@@ -71,11 +73,12 @@ func TestEvents(t *testing.T) {
 		t.Errorf("the scan has visited %s", scanned)
 	}
 	counts, err := leader.CountEvents(t.Context(), fsm.EventQuery{Tenant: tenant})
-	if err != nil || len(counts) != 1 || counts[0].Events != 3 {
-		t.Errorf("%+v, %v", counts, err)
+	if assert.NoError(t, "count events", err) && assert.Equal(t, "counts", len(counts), 1) {
+		assert.Equal(t, "counted events", counts[0].Events, 3)
 	}
-	if e, err := leader.Event(t.Context(), tenant, first); err != nil || e == nil || e.ProviderID != "0" {
-		t.Errorf("%+v, %v", e, err)
+	event, err := leader.Event(t.Context(), tenant, first)
+	if assert.NoError(t, "read the first event", err) && assert.NotEqual(t, "first event", event, nil) {
+		assert.Equal(t, "provider's id", event.ProviderID, "0")
 	}
 	if grown := leader.TakeGrownQueues(false); len(grown) != 1 || grown[0] != source {
 		t.Errorf("the queues of %v have grown", grown)
@@ -242,8 +245,10 @@ func TestPayloadIsReadWithoutTheLock(t *testing.T) {
 		}
 		s.mu.Unlock()
 	}
-	if e, err := s.EventToDeliver(1, id); err != nil || e == nil || string(e.Payload) != "sealed" || reads == 0 {
-		t.Errorf("%+v after %d reads: %v", e, reads, err)
+	event, err := s.EventToDeliver(1, id)
+	if assert.NoError(t, "read the event", err) && assert.NotEqual(t, "event", event, nil) {
+		assert.Equal(t, "payload", string(event.Payload), "sealed")
+		assert.NotEqual(t, "reads of the disk", reads, 0)
 	}
 	if e, err := s.EventToDeliver(1, fsm.EventID{Seq: id.Seq, Nonce: 2}); e != nil || err != nil {
 		t.Errorf("another id has %+v: %v", e, err)

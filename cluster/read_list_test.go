@@ -169,8 +169,8 @@ func TestSearchesTakeTurns(t *testing.T) {
 			seen = append(seen, parts)
 			return len(seen) < 5
 		})
-		if err != nil || len(seen) != 5 || seen[4]-seen[0] > 4 {
-			t.Errorf("another tenant has its turns after the parts %v: %v", seen, err)
+		if assert.NoError(t, "another tenant's search", err) && assert.Equal(t, "its turns", len(seen), 5) {
+			assert.AtMost(t, fmt.Sprint("parts between its turns at ", seen), seen[4]-seen[0], 4)
 		}
 		busy.Wait()
 		if ran, all := time.Duration(parts)*partTakes, time.Since(start); ran > all/2+searchBurst || ran < all/3 {

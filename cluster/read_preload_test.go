@@ -11,6 +11,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestColdReplayHoldsUpNoEntry(t *testing.T) {
@@ -65,9 +66,11 @@ func TestColdReplayHoldsUpNoEntry(t *testing.T) {
 			v, _, _ := cold.view(id)
 			rec = v.Record
 		}
-		if rec.Body != nil || !cold.Load(&rec) || len(rec.Body) != 64<<10 {
-			t.Fatalf("%s has a body of %d bytes, or had one before it was loaded", id.Key, len(rec.Body))
+		if rec.Body != nil {
+			t.Fatalf("%s has a body of %d bytes before it is loaded, want nil", id.Key, len(rec.Body))
 		}
+		assert.MustEqual(t, id.Key+": loaded", cold.Load(&rec), true)
+		assert.MustEqual(t, id.Key+": bytes of the body", len(rec.Body), 64<<10)
 	}
 	if free.Load() < int64(len(ids)) || locked.Load() > 0 {
 		t.Errorf("%d reads of the disk without the lock, and %d with it", free.Load(), locked.Load())

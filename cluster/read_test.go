@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestAskMajority(t *testing.T) {
@@ -56,9 +56,10 @@ func TestAskMajority(t *testing.T) {
 						answers <- voterTerm{s, term}
 					}
 				})
-				if !errors.Is(err, tc.want) || asked != tc.asked || !slices.Equal(agreed, servers(tc.agreed)) || time.Since(start) != tc.took {
-					t.Errorf("asked %s, and got %v, %v after %v", asked, agreed, err, time.Since(start))
-				}
+				assert.ErrorIs(t, "ask a majority", err, tc.want)
+				assert.Equal(t, "asked", asked, tc.asked)
+				assert.SliceEqual(t, "agreed", agreed, servers(tc.agreed))
+				assert.Equal(t, "duration", time.Since(start), tc.took)
 			})
 		})
 	}

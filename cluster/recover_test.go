@@ -23,6 +23,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -141,10 +142,20 @@ func TestRecover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if found.NodeID != "n0" || found.ClusterID == "" || found.Epoch != 1 || found.Records != 3 || found.Locks != 3 ||
-		found.Tenants != 1 || len(found.Members) != 3 || found.ConfigurationIndex != found.LastIndex ||
-		found.SnapshotIndex == 0 || found.SnapshotIndex >= found.LastIndex || found.LastTerm == 0 || found.Planned {
-		t.Fatalf("%+v", found)
+	assert.Equal(t, "node", found.NodeID, "n0")
+	assert.NotEqual(t, "cluster", found.ClusterID, "")
+	assert.Equal(t, "epoch", found.Epoch, 1)
+	assert.Equal(t, "records", found.Records, 3)
+	assert.Equal(t, "locks", found.Locks, 3)
+	assert.Equal(t, "tenants", found.Tenants, 1)
+	assert.Equal(t, "members", len(found.Members), 3)
+	assert.Equal(t, "configuration's index", found.ConfigurationIndex, found.LastIndex)
+	assert.NotEqual(t, "snapshot's index", found.SnapshotIndex, 0)
+	assert.Less(t, "snapshot's index", found.SnapshotIndex, found.LastIndex)
+	assert.NotEqual(t, "last term", found.LastTerm, 0)
+	assert.Equal(t, "planned", found.Planned, false)
+	if t.Failed() {
+		t.FailNow()
 	}
 	if planned := prepare(t, dir); !reflect.DeepEqual(planned, found) {
 		t.Errorf("found %+v, planned for %+v", found, planned)
@@ -432,9 +443,8 @@ func TestRecoveryRefused(t *testing.T) {
 			c.spoil(t, dir)
 			for range 2 {
 				err := carryOut(t, dir)
-				if err == nil || !strings.Contains(err.Error(), c.words) || !strings.Contains(err.Error(), recoveryFile) {
-					t.Fatalf("%v does not say %q", err, c.words)
-				}
+				assert.MustNotEqual(t, "error of the recovery", err, nil)
+				assert.ErrorContains(t, err, c.words, recoveryFile)
 			}
 		})
 	}
@@ -493,8 +503,10 @@ func TestRecoveryPeers(t *testing.T) {
 		{[]RecoveryPeer{{"n0", "10.0.0.1:4100"}, {"n1", "10.0.0.1:4100"}}, "duplicate"},
 	} {
 		err := validatePeers("n0", c.peers)
-		if (err == nil) != (c.words == "") || err != nil && !strings.Contains(err.Error(), c.words) {
-			t.Errorf("%v: %v, want %q", c.peers, err, c.words)
+		if c.words == "" {
+			assert.NoError(t, fmt.Sprint(c.peers), err)
+		} else {
+			wantErrorWith(t, fmt.Sprint(c.peers), err, c.words)
 		}
 	}
 }
@@ -539,8 +551,9 @@ func TestRecoverBesideTheLiving(t *testing.T) {
 	_, err = prepare(Config{DataDir: h.cfg.DataDir}, RecoveryOptions{}) // which does not say how to ask
 	wantRefused(t, err, ReasonLivingMembers, "--node-cert-file", "--config")
 	leftOut, err := prepare(h.cfg, RecoveryOptions{LookOnly: true})
-	if err != nil || len(leftOut) != 2 || !leftOut[0].Living || !leftOut[1].Living {
-		t.Errorf("%+v, %v", leftOut, err)
+	if assert.NoError(t, "look only", err) && assert.Equal(t, "members left out", len(leftOut), 2) {
+		assert.Equal(t, "first member lives", leftOut[0].Living, true)
+		assert.Equal(t, "second member lives", leftOut[1].Living, true)
 	}
 	if _, err := os.Stat(filepath.Join(h.cfg.DataDir, recoveryFile)); err == nil {
 		t.Fatal("it was prepared all the same")
@@ -558,15 +571,19 @@ func TestRecoverBesideTheLiving(t *testing.T) {
 	for _, other := range others {
 		closeNode(t, other.node)
 	}
-	if leftOut, err := prepare(h.cfg, RecoveryOptions{}); err != nil || leftOut[0].Living || leftOut[1].Living {
-		t.Fatalf("%+v, %v", leftOut, err)
-	}
+	leftOut, err = prepare(h.cfg, RecoveryOptions{})
+	assert.Must(t, err)
+	assert.MustEqual(t, "first member lives after closing", leftOut[0].Living, false)
+	assert.MustEqual(t, "second member lives after closing", leftOut[1].Living, false)
 	startAll(t, others)
 	for range 2 {
 		_, err := Open(t.Context(), h.cfg)
-		if r := (*Refusal)(nil); !errors.As(err, &r) || r.Reason != ReasonLivingMembers || !strings.Contains(err.Error(), recoveryFile) {
-			t.Fatalf("started as %v", err)
+		var refusal *Refusal
+		if !errors.As(err, &refusal) {
+			t.Fatalf("start: error = %v, want a refusal", err)
 		}
+		assert.MustEqual(t, "reason", refusal.Reason, ReasonLivingMembers)
+		assert.ErrorContains(t, err, recoveryFile)
 	}
 	if err := os.Remove(filepath.Join(h.cfg.DataDir, recoveryFile)); err != nil {
 		t.Fatal(err)

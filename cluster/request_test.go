@@ -366,9 +366,10 @@ func TestKeyUse(t *testing.T) {
 	before := n.clock.nowMs()
 	n.NoteKeyUse(key())
 	waitFor(t, "the use to be kept", func() bool { return key().LastUsedMs != 0 })
-	if got := key().LastUsedMs; got%usageHour != 0 || got < before-before%usageHour || got > n.clock.nowMs() {
-		t.Errorf("used at %d, want the hour of %d", got, before)
-	}
+	usedMs := key().LastUsedMs
+	assert.Equal(t, "last use, in ms past the hour", usedMs%usageHour, 0)
+	assert.AtLeast(t, "last use", usedMs, before-before%usageHour)
+	assert.AtMost(t, "last use", usedMs, n.clock.nowMs())
 	if n.clock.nowMs()-key().LastUsedMs < usageHour {
 		n.NoteKeyUse(key())
 		if n.proposer.Usage.Due(0) {

@@ -22,6 +22,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snaplog"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/snapshot"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -62,9 +63,10 @@ func backupOf(t *testing.T, n *Node) []byte {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if info.ClusterID != n.Directory().ClusterID || info.NodeID != n.ID() || info.Index == 0 || info.Epoch == 0 {
-		t.Errorf("backup info: %+v", info)
-	}
+	assert.Equal(t, "backup's cluster", info.ClusterID, n.Directory().ClusterID)
+	assert.Equal(t, "backup's node", info.NodeID, n.ID())
+	assert.NotEqual(t, "backup's index", info.Index, 0)
+	assert.NotEqual(t, "backup's epoch", info.Epoch, 0)
 	return file.Bytes()
 }
 
@@ -98,9 +100,10 @@ func TestRestore(t *testing.T) {
 		lost := mustPropose(t, leader, claim(later, "late"))
 		clockBefore, id := leader.Status().ClockMs, leader.Directory().ClusterID
 		r := restoreInto(t, leader, file)
-		if r.Records != 1 || r.Epoch <= lost.Fence>>40 || r.Backup.NodeID != source.ID() {
-			t.Errorf("restored %+v from %s", r, source.ID())
-		}
+		from := "restored from " + source.ID()
+		assert.Equal(t, from+": records", r.Records, 1)
+		assert.Greater(t, from+": epoch", r.Epoch, lost.Fence>>40)
+		assert.Equal(t, from+": backup's node", r.Backup.NodeID, source.ID())
 		if s := leader.Status(); s.ClockMs < clockBefore || s.ClusterID != id {
 			t.Errorf("after the restore: %+v, the clock was %d", s, clockBefore)
 		}
@@ -123,9 +126,9 @@ func TestRestore(t *testing.T) {
 		}
 		again := mustPropose(t, leader, claim(lock, "holder"))
 		next := mustPropose(t, leader, claim(later, "again"))
-		if !again.Reentered || again.Fence != granted.Fence || next.Fence <= lost.Fence {
-			t.Errorf("first %+v, again %+v, next %+v after %+v", granted, again, next, lost)
-		}
+		assert.Equal(t, from+": holder reentered", again.Reentered, true)
+		assert.Equal(t, from+": holder's fence", again.Fence, granted.Fence)
+		assert.Greater(t, from+": next fence", next.Fence, lost.Fence)
 		mustPropose(t, leader, fsm.Delete{ID: later})
 		restoreInto(t, leader, file) // also with the usage
 	}
@@ -149,9 +152,9 @@ func TestRestoreKeepsKeysRevoked(t *testing.T) {
 	}
 	for _, revive := range []bool{false, true} {
 		done, err := n.Restore(t.Context(), bytes.NewReader(file), RestoreOptions{ReviveKeys: revive})
-		if err != nil || len(done.RevokedKeys) != 1 || done.RevokedKeys[0].PublicID != "key_leaked" {
-			t.Fatalf("%+v, %v", done, err)
-		}
+		assert.Must(t, err)
+		assert.MustEqual(t, fmt.Sprintf("revive %t: revoked keys", revive), len(done.RevokedKeys), 1)
+		assert.MustEqual(t, fmt.Sprintf("revive %t: revoked key", revive), done.RevokedKeys[0].PublicID, "key_leaked")
 		if d := n.Directory(); d.KeyByHash(leaked).Good(0) != revive || !d.KeyByHash(other).Good(0) {
 			t.Errorf("revived %t, after the restore: %+v and %+v", revive, d.KeyByHash(leaked), d.KeyByHash(other))
 		}
@@ -188,10 +191,12 @@ func TestRestoreAfterATenantWasDeleted(t *testing.T) {
 		if err != nil || got != want {
 			t.Fatalf("%s: got %q, want %q: %v", what, got, want, err)
 		}
-		if d.TenantByName("ten_1") != nil && !d.SessionEnded(gone, "lnk_1", true, linkMadeAt) || d.SessionEnded(kept, "lnk_2", true, linkMadeAt) ||
-			d.SessionEnded(gone, "lnk_3", true, n.State.date().UnixMilli()+1_000) {
-			t.Errorf("%s: only the older links of the deleted tenant must end", what)
+		if d.TenantByName("ten_1") != nil {
+			assert.Equal(t, what+": deleted tenant's older link ended", d.SessionEnded(gone, "lnk_1", true, linkMadeAt), true)
 		}
+		assert.Equal(t, what+": kept tenant's link ended", d.SessionEnded(kept, "lnk_2", true, linkMadeAt), false)
+		laterMs := n.State.date().UnixMilli() + 1_000
+		assert.Equal(t, what+": deleted tenant's newer link ended", d.SessionEnded(gone, "lnk_3", true, laterMs), false)
 	}
 	mustPropose(t, n, fsm.DeleteRecords{Tenant: kept, Scope: "after"})
 	remove()
@@ -313,8 +318,10 @@ func TestRestoreOfAnotherClock(t *testing.T) {
 	check := func(n *Node) {
 		t.Helper()
 		v, _, err := n.Read(t.Context(), id)
-		if left := time.Until(time.UnixMilli(v.ExpiresAtMs)); err != nil || left <= 0 || left > time.Hour+time.Minute {
-			t.Errorf("%+v, %v: it expires in %v", v, err, left)
+		if assert.NoError(t, "read", err) {
+			left := time.Until(time.UnixMilli(v.ExpiresAtMs))
+			assert.Greater(t, "time until expiry", left, 0)
+			assert.AtMost(t, "time until expiry", left, time.Hour+time.Minute)
 		}
 		if off := time.Since(n.date()); off.Abs() > time.Minute {
 			t.Errorf("the date is %v off", off)
@@ -386,9 +393,9 @@ func TestRestoreRefusesDamage(t *testing.T) {
 	try("twice", append(bytes.Clone(file), file...))
 	try("no snapshot", []byte(`{"hello":"world"}`))
 	after := n.Status()
-	if after.Locks != before.Locks || after.Records != before.Records || n.identity().Epoch != epoch {
-		t.Errorf("before %+v, after %+v", before, after)
-	}
+	assert.Equal(t, "locks", after.Locks, before.Locks)
+	assert.Equal(t, "records", after.Records, before.Records)
+	assert.Equal(t, "epoch", n.identity().Epoch, epoch)
 	if v, _, err := n.Read(t.Context(), done); err != nil || v.State != fsm.StateCompleted {
 		t.Errorf("%+v, %v", v, err)
 	}

@@ -315,7 +315,10 @@ func (c *simCluster) shutdown(s *simNode) {
 	s.epoch = max(1, n.State.epoch())
 	select {
 	case err := <-n.Fatal():
-		if !errors.Is(err, errSimPowerCut) && !(c.restores && errors.Is(err, snaplog.ErrOvertaken)) && !(s.leaving && errors.Is(err, ErrRemoved)) {
+		expected := errors.Is(err, errSimPowerCut) ||
+			c.restores && errors.Is(err, snaplog.ErrOvertaken) ||
+			s.leaving && errors.Is(err, ErrRemoved)
+		if !expected {
 			c.t.Errorf("%s met a fatal error: %v", s.id, err)
 		}
 	default:

@@ -135,7 +135,9 @@ func (c *simCluster) claimEverything(history *simHistory) {
 			history.add(c.read(leader, time.Second, id))
 			o := c.propose(leader, 2*simLastWait, simClaim(id.Key, "last", time.Second), simLastWait)
 			history.add(o)
-			if o.err != nil || o.result.Outcome != fsm.Granted && o.result.Outcome != fsm.Cached {
+			if o.err != nil {
+				c.t.Errorf("a claim failed in a healthy cluster: %v", o)
+			} else if o.result.Outcome != fsm.Granted && o.result.Outcome != fsm.Cached {
 				c.t.Errorf("a healthy cluster did not grant a lock that is abandoned: %v", o)
 			}
 		})

@@ -62,8 +62,11 @@ func (h *simHistory) checkRestores(t *testing.T, j *simJournal) {
 	committed := j.committedRestores()
 	for _, o := range h.restores {
 		found := slices.ContainsFunc(committed, func(c simOp) bool { return !c.call.Before(o.call) && !c.call.After(o.ret) })
-		if o.err == nil && !found || o.unapplied() && found {
-			t.Errorf("the restore at %v returned %v; committed: %t", o.call, o.err, found)
+		if o.err == nil && !found {
+			t.Errorf("the restore at %v succeeded, but was not committed", o.call)
+		}
+		if o.unapplied() && found {
+			t.Errorf("the restore at %v returned %v, but was committed", o.call, o.err)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/propose"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestSimMinorityLeader cuts a leader off: it acknowledges no write, answers no read, and what it was asked meanwhile
@@ -224,8 +225,9 @@ func TestSimFollowerReadsItsWrites(t *testing.T) {
 				if view.State != fsm.StateCompleted || at.Index < o.receipt.Index {
 					t.Fatalf("%s sees %v at %d after %v", s.id, view.State, at.Index, o)
 				}
-				if !age.Known || age.Max < 0 || age.Max > 5*time.Second {
-					t.Errorf("%s says its state is as old as %+v", s.id, age)
+				if assert.Equal(t, string(s.id)+": age of the state is known", age.Known, true) {
+					assert.AtLeast(t, string(s.id)+": age of the state", age.Max, 0)
+					assert.AtMost(t, string(s.id)+": age of the state", age.Max, 5*time.Second)
 				}
 			}
 		}

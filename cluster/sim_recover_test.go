@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // copyOf is a copy of a node's disk, which is down.
@@ -116,9 +117,10 @@ func TestSimRecoverByMistake(t *testing.T) {
 			c.restart(old)
 			stored = append(stored, c.fill("beside it "+string(old.id)+time.Now().String(), 5)...)
 		}
-		if got := astray.process.Load(); !got.IsLeader() || got.Directory().ClusterID == simClusterID || len(got.clusterView.voters()) != 1 {
-			t.Errorf("the recovered node is %+v", got.Status())
-		}
+		alone := astray.process.Load()
+		assert.Equal(t, "recovered node leads", alone.IsLeader(), true)
+		assert.NotEqual(t, "recovered node's cluster", alone.Directory().ClusterID, simClusterID)
+		assert.Equal(t, "recovered node's voters", len(alone.clusterView.voters()), 1)
 		if o := c.propose(astray, time.Second, simClaim("alone", "owner", time.Minute), 0); o.result.Outcome != fsm.Granted || o.result.Fence>>40 != 2 {
 			t.Errorf("alone, it answers %v", o)
 		}

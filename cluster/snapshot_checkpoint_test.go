@@ -19,6 +19,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -120,9 +121,8 @@ func TestDamagedTable(t *testing.T) {
 	wantStop := func(t *testing.T, n *Node) {
 		t.Helper()
 		waitFor(t, "the node to stop", func() bool { return len(n.Fatal()) > 0 })
-		if err := <-n.Fatal(); !strings.Contains(err.Error(), "data directory") || !strings.Contains(err.Error(), "backup") || n.IsLeader() {
-			t.Errorf("leads %v, and stops with: %v", n.IsLeader(), err)
-		}
+		assert.ErrorContains(t, <-n.Fatal(), "data directory", "backup")
+		assert.Equal(t, "stopped node leads", n.IsLeader(), false)
 	}
 	bad := ids[len(ids)/2]
 	for name, meet := range map[string]func(*testing.T, *Node) (answered bool){

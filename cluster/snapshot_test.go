@@ -21,6 +21,7 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/snapshot"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -108,10 +109,10 @@ func TestRestartFromSnapshot(t *testing.T) {
 	// The state of the moment before this node led again: what the snapshot and the log have, and nothing else.
 	waitForLeader(t, n)
 	after := n.Status()
-	if after.Records != before.Records || after.Locks != before.Locks ||
-		after.ClusterID != before.ClusterID || after.ClusterID == "" {
-		t.Errorf("before %+v, after %+v", before, after)
-	}
+	assert.Equal(t, "records", after.Records, before.Records)
+	assert.Equal(t, "locks", after.Locks, before.Locks)
+	assert.Equal(t, "cluster", after.ClusterID, before.ClusterID)
+	assert.NotEqual(t, "cluster", after.ClusterID, "")
 	for i, id := range ids {
 		v, _, err := n.Read(t.Context(), id)
 		if err != nil {
@@ -121,14 +122,14 @@ func TestRestartFromSnapshot(t *testing.T) {
 		if i%2 == 0 {
 			want = fsm.StateCompleted
 		}
-		if v.State != want || want == fsm.StateCompleted && string(v.Record.Body) != `{"n":1}` {
-			t.Errorf("record %d: %+v", i, v)
+		if assert.Equal(t, fmt.Sprint("state of record ", i), v.State, want) && want == fsm.StateCompleted {
+			assert.Equal(t, fmt.Sprint("body of record ", i), string(v.Record.Body), `{"n":1}`)
 		}
 	}
 	tenant := n.Directory().Tenant(1)
-	if tenant == nil || tenant.Slug != "demo" || n.Usage(1).Claims != 6 {
-		t.Errorf("tenant %+v, usage %+v", tenant, n.Usage(1))
-	}
+	assert.MustNotEqual(t, "tenant", tenant, nil)
+	assert.Equal(t, "slug", tenant.Slug, "demo")
+	assert.Equal(t, "claims", n.Usage(1).Claims, 6)
 }
 
 // TestReplayGivesTheSameDigest restores the snapshot and applies the log behind it, as raft does at a start.
@@ -154,9 +155,11 @@ func TestReplayGivesTheSameDigest(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored := a.applied.get()
-	if restored == 0 || restored > all[0].Index || a.machine.Digest() == before.Digest {
+	assert.MustNotEqual(t, "restored index", restored, 0)
+	if restored > all[0].Index {
 		t.Fatalf("restored up to %d from a snapshot at %d", restored, all[0].Index)
 	}
+	assert.MustNotEqual(t, "digest before the replay", a.machine.Digest(), before.Digest)
 	store := openLog(t, dir, *logStoreFlag)
 	defer store.Close()
 	logs := guarded(store, f)
@@ -323,9 +326,9 @@ func TestOlderSnapshotIsNeverOffered(t *testing.T) {
 		t.Fatal(err)
 	}
 	offered, err := store.List()
-	if err != nil || len(offered) != 1 || offered[0].ID != filepath.Base(newestIn(t, dir)) {
-		t.Fatalf("offered %v, %v", offered, err)
-	}
+	assert.Must(t, err)
+	assert.MustEqual(t, "offered snapshots", len(offered), 1)
+	assert.Equal(t, "offered snapshot", offered[0].ID, filepath.Base(newestIn(t, dir)))
 }
 
 func TestSnapshotOrder(t *testing.T) {

@@ -2,9 +2,10 @@ package cluster
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestSimRatesSurviveTheLeader: each claim counts once, and a node that restarts gets the hour, and the facts, from the others.
@@ -29,12 +30,15 @@ func TestSimRatesSurviveTheLeader(t *testing.T) {
 			return len(n.Rates()) > 0 && n.peers.memberStatus(second.id).Reachable
 		})
 		m := n.Rates()[0]
-		if m.Claims != 10 || m.Elections != 1 || m.Leader != string(second.id) || m.P99 == 0 || !slices.Equal(m.Away, []string{string(first.id)}) {
-			t.Errorf("got %+v", n.Rates())
-		}
-		if f := n.peers.memberStatus(second.id).Facts; f.LockedTenants != 2 || f.LeaderSinceMs <= f.StartedAtMs || f.LeaderGap <= 0 {
-			t.Errorf("got %+v", f)
-		}
+		assert.Equal(t, "claims", m.Claims, 10)
+		assert.Equal(t, "elections", m.Elections, 1)
+		assert.Equal(t, "leader", m.Leader, string(second.id))
+		assert.NotEqual(t, "p99", m.P99, 0)
+		assert.SliceEqual(t, "nodes away", m.Away, []string{string(first.id)})
+		facts := n.peers.memberStatus(second.id).Facts
+		assert.Equal(t, "tenants with locks", facts.LockedTenants, 2)
+		assert.Greater(t, "leader since", facts.LeaderSinceMs, facts.StartedAtMs)
+		assert.Greater(t, "time without a leader", facts.LeaderGap, 0)
 		if lapsed := second.process.Load().LapsedLocks(); lapsed[simRecordID("").Tenant].Count != 10 {
 			t.Errorf("lapsed: %+v", lapsed)
 		}
@@ -74,9 +78,10 @@ func TestRatesKeepAnHour(t *testing.T) {
 		r.merge(Minute{AtMs: int64(i) * 60_000, Revision: RatesRevision{2, i}})
 	}
 	r.merge(Minute{AtMs: 100 * 60_000, Revision: RatesRevision{1, 200}}) // of a leader that was cut off
-	if all := r.Rates(); len(all) != keptMinutes || all[0].AtMs != 40*60_000 || len(r.since(RatesRevision{2, 98})) != 1 {
-		t.Errorf("got %+v", all)
+	if all := r.Rates(); assert.Equal(t, "kept minutes", len(all), keptMinutes) {
+		assert.Equal(t, "oldest minute", all[0].AtMs, 40*60_000)
 	}
+	assert.Equal(t, "minutes since change 98", len(r.since(RatesRevision{2, 98})), 1)
 	r.merge(Minute{AtMs: 41 * 60_000, Revision: RatesRevision{3, 0}})
 	if all := r.Rates(); len(all) != 2 {
 		t.Errorf("after the clock was set back: %+v", all)
@@ -92,7 +97,7 @@ func TestLatencyQuantiles(t *testing.T) {
 		h.Observe(0.003)
 	}
 	l := latenciesOf(h).since(outlier)
-	if outlier.steadyP99() != 0 || l.quantile(0.5) != 3*time.Millisecond || l.steadyP99() != 3980*time.Microsecond {
-		t.Errorf("got %s, %s, %s", outlier.steadyP99(), l.quantile(0.5), l.steadyP99())
-	}
+	assert.Equal(t, "steady p99 of an outlier", outlier.steadyP99(), 0)
+	assert.Equal(t, "median", l.quantile(0.5), 3*time.Millisecond)
+	assert.Equal(t, "steady p99", l.steadyP99(), 3980*time.Microsecond)
 }

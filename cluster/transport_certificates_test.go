@@ -10,6 +10,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"encoding/pem"
+	"fmt"
 	"io"
 	"math/big"
 	"net"
@@ -23,6 +24,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/secretfile"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -296,9 +298,10 @@ func anyClient(pairs ...tls.Certificate) *tls.Config {
 func wantRefusal(t *testing.T, what string, err error, want string) {
 	t.Helper()
 	const maxWords = 500
-	if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "\n") ||
-		len(err.Error()) > maxWords {
-		t.Errorf("%s: got %v, want %q", what, err, want)
+	wantErrorWith(t, what, err, want)
+	if err != nil {
+		assert.Lacks(t, what+": error", err.Error(), "\n")
+		assert.AtMost(t, fmt.Sprintf("%s: length of %q", what, err), len(err.Error()), maxWords)
 	}
 }
 
@@ -451,11 +454,10 @@ func TestLoadNodeCertificates(t *testing.T) {
 			cfg := writeNode(t, t.TempDir(), ca.issue(t, nodeTemplate("n1")), ca)
 			tc.spoil(t, &cfg)
 			c, err := loadNodeCertificates(cfg, "n1")
-			if tc.want == "" && (err != nil || c == nil) {
-				t.Errorf("got %v", err)
-			}
-			if tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
-				t.Errorf("got %v, want %q", err, tc.want)
+			if tc.want != "" {
+				assert.ErrorContains(t, err, tc.want)
+			} else if assert.NoError(t, "load", err) {
+				assert.NotEqual(t, "certificates", c, nil)
 			}
 		})
 	}
@@ -653,9 +655,8 @@ func TestReloadKeepsWhatIsGood(t *testing.T) {
 	} {
 		broken.spoil()
 		changed, err := n1.reload()
-		if changed || err == nil || !strings.Contains(err.Error(), broken.want) {
-			t.Errorf("%s: got %v, %v; want %q", broken.name, changed, err, broken.want)
-		}
+		assert.Equal(t, broken.name+": changed", changed, false)
+		wantErrorWith(t, broken.name, err, broken.want)
 		if changed, err = n1.reload(); changed || err != nil {
 			t.Errorf("%s: reported once more: %v, %v", broken.name, changed, err)
 		}

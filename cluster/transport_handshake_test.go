@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -46,8 +48,9 @@ func TestHelloGolden(t *testing.T) {
 		t.Fatal(err)
 	}
 	kind, got, err := readHello(bytes.NewReader(raw))
-	if err != nil || kind != streamRaft || got != goldenHello() {
-		t.Errorf("%q %+v %v", kind, got, err)
+	if assert.NoError(t, "read the hello", err) {
+		assert.Equal(t, "stream", kind, streamRaft)
+		assert.Equal(t, "hello", got, goldenHello())
 	}
 	if !bytes.Equal(raw, b.Bytes()) {
 		t.Errorf("now it is written as\n%x", b.Bytes())
@@ -157,8 +160,11 @@ func TestCheckHello(t *testing.T) {
 		"with another's certificate, to join": {secured, streamJoin, member("n1", "d1"), "n2", ReasonOtherCluster},
 	} {
 		got := tc.hs.checkHello(tc.kind, tc.caller, tc.certified)
-		if tc.reason == "" && got != nil || tc.reason != "" && (got == nil || got.Reason != tc.reason || got.Detail == "") {
-			t.Errorf("%s: %+v", name, got)
+		if tc.reason == "" {
+			assert.Equal(t, name+": refusal", got, nil)
+		} else if assert.NotEqual(t, name+": refusal", got, nil) {
+			assert.Equal(t, name+": reason", got.Reason, tc.reason)
+			assert.NotEqual(t, name+": detail", got.Detail, "")
 		}
 	}
 }
@@ -173,7 +179,8 @@ func TestToldRemoved(t *testing.T) {
 	}
 	answer.ClusterID = testCluster
 	err := hs.checkResponse(streamRaft, "n0", answer)
-	if by, told := hs.saysRemoved(err); !told || by.NodeID != "n0" || !strings.Contains(err.Error(), "gone") {
-		t.Errorf("its own: %v, told %t", err, told)
-	}
+	by, told := hs.saysRemoved(err)
+	assert.MustEqual(t, fmt.Sprintf("its own cluster's response (%v) says removed", err), told, true)
+	assert.Equal(t, "told by", by.NodeID, "n0")
+	assert.ErrorContains(t, err, "gone")
 }

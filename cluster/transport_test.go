@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // testCluster is the cluster that the nodes of these tests belong to.
@@ -102,8 +103,10 @@ func closedByPeer(t *testing.T, conn net.Conn) {
 	_ = conn.SetReadDeadline(time.Now().Add(20 * time.Second))
 	n, err := conn.Read(make([]byte, 1))
 	var timeout net.Error
-	if n != 0 || err == nil || errors.As(err, &timeout) && timeout.Timeout() {
-		t.Fatalf("the connection is still open: %d, %v", n, err)
+	assert.MustEqual(t, "bytes from a connection that should be closed", n, 0)
+	assert.MustNotEqual(t, "error of the read", err, nil)
+	if errors.As(err, &timeout) && timeout.Timeout() {
+		t.Fatalf("the connection is still open: %v", err)
 	}
 }
 
@@ -241,10 +244,13 @@ func TestPeerService(t *testing.T) {
 			if err := c.call(t.Context(), to, methodPing, PingRequest{From: "n1"}, &ping); err != nil {
 				t.Error(err)
 			}
-			if ping.ID != "n0" || !ping.Leading || ping.HTTPURL != "http://n0.example" || ping.Version != "v9" ||
-				ping.ClockTerm == 0 || ping.Applied == 0 || string(ping.TicketKey) != string(n.TicketKey()) {
-				t.Errorf("%+v", ping)
-			}
+			assert.Equal(t, "id", ping.ID, "n0")
+			assert.Equal(t, "leading", ping.Leading, true)
+			assert.Equal(t, "URL", ping.HTTPURL, "http://n0.example")
+			assert.Equal(t, "version", ping.Version, "v9")
+			assert.NotEqual(t, "clock's term", ping.ClockTerm, 0)
+			assert.NotEqual(t, "applied index", ping.Applied, 0)
+			assert.SliceEqual(t, "ticket key", ping.TicketKey, n.TicketKey())
 		})
 	}
 	wg.Wait()
@@ -253,8 +259,9 @@ func TestPeerService(t *testing.T) {
 	}
 	var found BootstrapReply
 	err := c.handshake.ask(t.Context(), to, methodBootstrap, BootstrapRequest{Voters: []raft.ServerID{"n0", "n1"}}, &found)
-	if err != nil || found.Agreed || found.Reason != "it is already a member of a cluster" {
-		t.Errorf("%+v, %v", found, err)
+	if assert.NoError(t, "ask to bootstrap", err) {
+		assert.Equal(t, "agreed", found.Agreed, false)
+		assert.Equal(t, "reason", found.Reason, "it is already a member of a cluster")
 	}
 	// A mistake of the caller's does not cost the connection.
 	if err := c.call(t.Context(), to, "Peer.Unknown", TermRequest{}, &term); err == nil || c.clients[to] != first {
