@@ -11,7 +11,161 @@ import (
 	"unicode/utf8"
 
 	"github.com/go-json-experiment/json/jsontext"
+
+	"github.com/syllecta/syllecta/fsm"
 )
+
+// idKind says how reliably an id identifies an event.
+type idKind uint8
+
+const (
+	// idPromised is an id that is unique according to the provider, or according to the source's options.
+	idPromised idKind = iota
+	// idReused is an id that the provider is known to give to several events, for example to all events from its test
+	// button.
+	idReused
+	// idGuessed is a value that only looks like an id.
+	idGuessed
+	// idOfContent is made from the content, because the provider sends no id.
+	idOfContent
+)
+
+// compared reports what else must be equal for two events with the same id to count as duplicates: their content, their
+// query, both or neither.
+func (k idKind) compared(setting fsm.Dedupe) (content, query bool) {
+	switch {
+	case setting == fsm.DedupeID || setting == fsm.DedupeOff:
+		return false, false
+	case setting == fsm.DedupeContent, k == idOfContent, k == idGuessed && setting == fsm.DedupeAuto:
+		return true, true
+	default:
+		return k == idReused, false
+	}
+}
+
+// GuessesIDs reports whether the source identifies events by a value that is not guaranteed to be unique.
+func (s Source) GuessesIDs() bool {
+	h := s.HMAC
+	if s.Token != nil {
+		h = s.Token.fieldLocations()
+	}
+	if s.Provider != "generic" {
+		return s.Provider == "zendesk"
+	}
+	if h == nil {
+		return true
+	}
+	return h.IDHeader == "" && h.IDPointer == "" && !h.IDOfBody
+}
+
+// IgnoresQuery reports whether the source has the option idOfBody and no dedupe setting. Requests with equal bodies then
+// count as one event whatever their queries are, as in version 0.5.0.
+func (s Source) IgnoresQuery() bool {
+	byHMAC := s.HMAC != nil && s.HMAC.IDOfBody
+	byToken := s.Token != nil && s.Token.IDOfBody
+	return s.Dedupe == fsm.DedupeUnset && (byHMAC || byToken)
+}
+
+// betterID holds values that replace Event.ID, Event.kind and Event.lasting if the source has a dedupe setting. See
+// Event.better.
+type betterID struct {
+	id      string
+	kind    idKind
+	lasting []byte
+}
+
+// identify sets the fields by which the state machine recognises a duplicate: ID, Distinction, Repeats and Former. query is
+// the result of Query.canonical.
+func (s Source) identify(e *Event, query []byte) {
+	if e.kind == idPromised && s.GuessesIDs() {
+		e.kind = idGuessed
+	}
+	setting := s.Dedupe
+	better := e.better
+	e.better = nil
+	// Do not use a guessed id that contains one of the source's secrets, because ids are stored without encryption.
+	if better != nil && better.kind == idGuessed && s.finder().in(better.id) {
+		better = nil
+	}
+	switch {
+	case e.withoutBody: // no release has stored such an event, so it has no former id
+		if better != nil && setting != fsm.DedupeUnset {
+			e.ID = better.id
+			e.kind = better.kind
+		}
+		setting = e.settingWithoutBody(setting)
+	case s.BelowLevel6, s.IgnoresQuery():
+		setting = fsm.DedupeID
+	case e.Former.ID != "": // the provider's parser has set Former.ID to a hash of the content
+		former := Event{ID: e.Former.ID, kind: idOfContent}
+		former.distinguish(fsm.DedupeUnset, query)
+		e.Former.Distinction = former.Distinction
+	case better != nil && setting != fsm.DedupeUnset:
+		former := *e
+		former.identify()
+		former.distinguish(fsm.DedupeUnset, query)
+		e.Former = fsm.FormerID{ID: former.ID, Distinction: former.Distinction}
+		e.ID = better.id
+		e.kind = better.kind
+		e.lasting = better.lasting
+	}
+	e.identify()
+	e.distinguish(setting, query)
+}
+
+// distinguish sets the Distinction of an event whose ID is already set. A distinction tells apart events that share an ID.
+// It consists of up to three hashes, in this order:
+//
+//   - the hash of Event.lasting or Event.scope, which the provider's parser has chosen
+//   - the hash of the content
+//   - the hash of the query
+//
+// The dedupe setting decides only how many hashes from the start of that list are used. If the setting changes between an
+// event and the provider's retry, one of the two distinctions is a prefix of the other, and so they still match.
+func (e *Event) distinguish(setting fsm.Dedupe, query []byte) {
+	var parts []string
+	add := func(b []byte) {
+		// The end of a long id may be cut off when the id is stored, to make space for the distinction. So include the whole
+		// id in the hash, in order to tell apart ids that differ only at the end.
+		sum := sha256.Sum256(append([]byte(e.ID+"\n"), b...))
+		parts = append(parts, hex.EncodeToString(sum[:distinctionBytes]))
+	}
+	if e.lasting != nil {
+		add(e.lasting)
+	} else if e.scope != nil {
+		add(e.scope)
+	}
+	withContent, withQuery := e.kind.compared(setting)
+	if withContent && e.lasting == nil && e.kind != idOfContent {
+		add(append(appendSized(nil, e.RawType), lastingJSON(e.Payload, e.changing...)...))
+		if e.changing == nil {
+			e.Repeats = fsm.RepeatsBody
+		}
+	}
+	if withQuery {
+		add(query)
+	}
+	if setting == fsm.DedupeOff {
+		parts = nil
+		e.Repeats = fsm.RepeatsNever
+	}
+	e.Distinction = strings.Join(parts, fsm.DistinctionSeparator)
+	e.lasting = nil
+	e.scope = nil
+	e.changing = nil
+	e.kind = 0
+}
+
+// canonical returns the parameters sorted and uniformly escaped, so that equivalent queries are equal.
+func (q Query) canonical() []byte {
+	pairs := strings.Split(q.Text, "&")
+	for i, pair := range pairs {
+		name, value := decodePair(pair)
+		pairs[i] = url.QueryEscape(name) + "=" + url.QueryEscape(value)
+	}
+	slices.Sort(pairs)
+	return []byte(strings.Join(pairs, "&"))
+}
 
 // MaxIDBytes bounds an event's id.
 const MaxIDBytes = 512

@@ -1,13 +1,16 @@
 package webhook
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
 )
 
 // TestType is the type of test events. No provider uses it, so a destination cannot mistake a test for a payment.
@@ -175,4 +178,83 @@ func signGitLabTest(r *Request, secret, id string) error {
 func signTwilioTest(r *Request, secret, id string) error {
 	r.Header.Set("Content-Type", formType)
 	return resignTwilio(r, secret, id)
+}
+
+var errSeveralEvents = fmt.Errorf("%w: the body has several events, and a test needs one", ErrUnreadable)
+
+// ReadTestPayload reads a body that a user has written, as if the source's provider had sent it. It neither signs nor verifies, so it
+// needs none of the source's secrets. The event gets the given id instead of the one in the body, and rawType unless that is "".
+//
+// The error wraps ErrUnreadable unless the body is exactly one event.
+func ReadTestPayload(s Source, body []byte, id, rawType string, at time.Time) (Request, Event, error) {
+	p := lookup[s.Provider]
+	if p == nil {
+		return Request{}, Event{}, ErrNotConfigured
+	}
+	contentType := "application/json"
+	sendsForms := p.Name == "twilio" || p.Name == "slack" || p.Name == "braintree"
+	if sendsForms && !jsontext.Value(body).IsValid() {
+		contentType = formType
+		body = bytes.TrimRight(body, "\r\n") // an editor's final newline would become part of the last field
+	}
+	r := simulatedPost(contentType, body, at)
+	r.oneEvent = true // splitting a whole batch can take hundreds of times the memory of its body
+
+	places := testEvents[p.Name]
+	if s.HMAC != nil {
+		places = s.HMAC.testEvent(nil)
+	} else if s.Token != nil {
+		places = s.Token.fieldLocations().testEvent(nil)
+	}
+	places.setHeaders(&r, id, rawType)
+
+	s.Secrets = []string{id} // a reader may answer a challenge with a secret, and that answer is dropped
+	receipt, err := p.read(s, r, 0)
+	if err != nil {
+		return Request{}, Event{}, err
+	}
+	if len(receipt.Events) != 1 {
+		return Request{}, Event{}, fmt.Errorf("%w: the body has %d events, and a test needs one", ErrUnreadable, len(receipt.Events))
+	}
+	read := receipt.Events[0]
+	e := Event{ID: id, RawType: cmp.Or(rawType, read.RawType), OccurredAt: read.OccurredAt, Payload: read.Payload}
+	e.Type = e.RawType
+	if e.RawType == read.RawType {
+		e.Type = cmp.Or(read.Type, read.RawType)
+	}
+	return r, e, nil
+}
+
+// addShopifyHeaders adds the headers without which Shopify's libraries reject a webhook.
+func addShopifyHeaders(r *Request, _ string) {
+	r.setHeader("X-Shopify-Shop-Domain", "example.myshopify.com")
+	r.setHeader("X-Shopify-Api-Version", "unstable")
+}
+
+// gitlabHooks has the kinds of events whose name in X-Gitlab-Event does not follow from the kind.
+var gitlabHooks = map[string]string{
+	"build": "job", "work_item": "issue", "access_token": "resource_access_token", "deploy_token": "resource_deploy_token",
+}
+
+// addGitLabEvent adds X-Gitlab-Event, by which handlers choose their code. For example, the kind merge_request gives
+// "Merge Request Hook". rawType is a kind, the header's value itself, or "" for the kind in the body.
+func addGitLabEvent(r *Request, rawType string) {
+	const header, suffix = "X-Gitlab-Event", " Hook"
+	if strings.HasSuffix(rawType, suffix) {
+		r.setHeader(header, rawType)
+		return
+	}
+	o := fieldsOf(r.Body)
+	kind := cmp.Or(rawType, o.text("object_kind"), "system") // system hooks have only an event_name
+	kind = cmp.Or(gitlabHooks[kind], kind)
+	if confidential := "confidential_" + kind; o.text("event_type") == confidential {
+		kind = confidential
+	}
+	words := strings.Split(kind, "_")
+	for i, word := range words {
+		if word != "" && 'a' <= word[0] && word[0] <= 'z' {
+			words[i] = strings.ToUpper(word[:1]) + word[1:]
+		}
+	}
+	r.setHeader(header, strings.Join(words, " ")+suffix)
 }

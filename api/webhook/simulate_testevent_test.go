@@ -1,8 +1,10 @@
 package webhook
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -90,6 +92,108 @@ func wantSpacesOptional(t *testing.T, s Source, url string, bare Request) {
 		for _, r := range []Request{bare, spaced} {
 			if _, err := Accept(s, r); err != nil {
 				t.Errorf("%s with %q: %v", s.Provider, secret, err)
+			}
+		}
+	}
+}
+
+// The body of each provider's test event stands for a payload that a user has saved. No secret is needed to read it.
+func TestOwnPayloadOfEachProvider(t *testing.T) {
+	t.Parallel()
+	at := time.Unix(1_800_000_000, 0)
+	bodies := map[string]string{
+		"paypal":   `{"id":"WH-1","event_type":"PAYMENT.CAPTURE.COMPLETED","resource":{}}`,
+		"sendgrid": `[{"sg_event_id":"1","event":"delivered"}]`,
+		"discord":  `{"id":"1","type":2,"application_id":"2"}`,
+	}
+	for _, p := range Providers() {
+		if p.CanTest() {
+			special := map[string]string{"braintree": "public|00ff", "postmark": "user:00ff", "meta": "00ff|verify"}
+			source := withSecret(p.Name, cmp.Or(special[p.Name], "00ff00ff00ff"))
+			r, err := TestRequest(source, "test_1", "https://in.example/", at)
+			if err != nil {
+				t.Fatalf("%s: %v", p.Name, err)
+			}
+			bodies[p.Name] = string(r.Body)
+		}
+	}
+	for provider, body := range bodies {
+		r, e, err := ReadTestPayload(Source{Provider: provider}, []byte(body), "own_1", "invoice.paid", at)
+		if err != nil || e.ID != "own_1" || e.RawType != "invoice.paid" || string(r.Body) != body {
+			t.Errorf("%s: the event is %+v, and the error %v", provider, e, err)
+		}
+	}
+}
+
+func TestOwnPayloadKeepsItsType(t *testing.T) {
+	t.Parallel()
+	stripe := Source{Provider: "stripe"}
+	_, e, err := ReadTestPayload(stripe, []byte(`{"id":"evt_real","type":"payment_intent.succeeded"}`), "own_1", "", time.Now())
+	if err != nil || e.ID != "own_1" || e.RawType != "payment_intent.succeeded" || e.Type != "payment.succeeded" {
+		t.Errorf("the event is %+v, and the error %v", e, err)
+	}
+	_, e, err = ReadTestPayload(stripe, []byte(`{"type":"invoice.paid"}`), "own_1", "", time.Now())
+	if err != nil || e.RawType != "invoice.paid" {
+		t.Errorf("without an id, the event is %+v, and the error %v", e, err)
+	}
+	if _, _, err := ReadTestPayload(stripe, []byte(`{"id":`), "own_1", "", time.Now()); !errors.Is(err, ErrUnreadable) {
+		t.Errorf("for broken JSON, the error is %v, want ErrUnreadable", err)
+	}
+}
+
+// Each event of a Meta batch repeats the JSON around it, so splitting these bodies would take more than 30 MB.
+// The test is not parallel, because it counts the allocations of the whole process.
+func TestOwnPayloadRejectsBatchBeforeSplitting(t *testing.T) {
+	const (
+		whatsapp = `{"object":"whatsapp_business_account","entry":[{"changes":[{"field":"messages","value":{"note":%q,%q:[%s]}}]}]}`
+		page     = `{"object":"page","entry":[{"note":%q,%q:[%s]}]}`
+		maxBytes = 8 << 20
+	)
+	items := strings.TrimSuffix(strings.Repeat(`{"id":"1"},`, 300), ",")
+	for array, format := range map[string]string{"statuses": whatsapp, "message_echoes": whatsapp, "messaging": page} {
+		t.Run(array, func(t *testing.T) {
+			body := fmt.Appendf(nil, format, strings.Repeat("x", 100_000), array, items)
+			var before, after runtime.MemStats
+			runtime.ReadMemStats(&before)
+			_, _, err := ReadTestPayload(Source{Provider: "meta"}, body, "own_1", "", time.Now())
+			runtime.ReadMemStats(&after)
+			if !errors.Is(err, ErrUnreadable) {
+				t.Errorf("error = %v, want ErrUnreadable", err)
+			}
+			allocated := after.TotalAlloc - before.TotalAlloc
+			t.Logf("allocated %d bytes for a body of %d", allocated, len(body))
+			if allocated > maxBytes {
+				t.Errorf("allocated %d bytes, want at most %d", allocated, maxBytes)
+			}
+		})
+	}
+}
+
+func TestOwnPayloadHasGitLabsEventHeader(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ body, rawType, want string }{
+		{`{"object_kind":"merge_request"}`, "", "Merge Request Hook"},
+		{`{"object_kind":"build"}`, "", "Job Hook"},
+		{`{"object_kind":"note","event_type":"confidential_note"}`, "", "Confidential Note Hook"},
+		{`{"event_name":"user_create"}`, "", "System Hook"},
+		{`{}`, "tag_push", "Tag Push Hook"},
+		{`{"event_name":"user_add_to_group"}`, "Member Hook", "Member Hook"},
+	} {
+		r, _, err := ReadTestPayload(Source{Provider: "gitlab"}, []byte(c.body), "own_1", c.rawType, time.Now())
+		if got := r.Header.Get("X-Gitlab-Event"); err != nil || got != c.want {
+			t.Errorf("%s: the header is %q and the error %v, want %q", c.body, got, err, c.want)
+		}
+	}
+}
+
+func TestOwnFormLosesItsFinalNewline(t *testing.T) {
+	t.Parallel()
+	const form = "MessageSid=SM1&MessageStatus=sent"
+	for body, want := range map[string]string{form + "\n": form, form + "\r\n\r\n": form, "{}\n": "{}\n"} {
+		for _, provider := range []string{"twilio", "slack"} {
+			r, e, err := ReadTestPayload(Source{Provider: provider}, []byte(body), "own_1", "", time.Now())
+			if err != nil || string(r.Body) != want || strings.Contains(string(e.Payload), `\n`) {
+				t.Errorf("%s, %q: the body is %q, the payload %s, and the error %v", provider, body, r.Body, e.Payload, err)
 			}
 		}
 	}
