@@ -268,8 +268,8 @@ func (c *scheme) timestampMismatch(text string, receivedAt time.Time) Mismatch {
 	return FormFits
 }
 
-// This file recognizes signatures by their appearance alone, whatever a source's options say. It only serves to explain a
-// rejection. Verification never uses it.
+// The code below recognizes signatures by their appearance alone, whatever a source's options say. It only serves to explain
+// a rejection. Verification never uses it.
 
 // digestForm is a combination of hmac.encoding and hmac.hash.
 type digestForm struct {
