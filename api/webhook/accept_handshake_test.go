@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestHandshakes(t *testing.T) {
@@ -28,13 +30,16 @@ func TestHandshakes(t *testing.T) {
 				macHex(sha1New, sha1Raw("integration_private_key"), "20f9f8ed05f77439fe955c977e4c8a53")},
 	} {
 		receipt, err := Accept(tt.s.source, tt.s.request)
-		if err != nil || !receipt.Handshake || len(receipt.Events) > 0 || receipt.Response.IsZero() {
-			t.Fatalf("%s: got %+v, %v", tt.name, receipt, err)
+		if !assert.NoError(t, tt.name, err) {
+			continue
 		}
+		assert.Equal(t, tt.name+": handshake", receipt.Handshake, true)
+		assert.Equal(t, tt.name+": events", len(receipt.Events), 0)
+		assert.Equal(t, tt.name+": response is unset", receipt.Response.IsZero(), false)
 		a := receipt.Response
-		if a.Status != tt.status || !strings.HasPrefix(a.ContentType, tt.contentType) || string(a.Body) != tt.want {
-			t.Errorf("%s: got %d %q %q, want %d %q %q", tt.name, a.Status, a.ContentType, a.Body, tt.status, tt.contentType, tt.want)
-		}
+		assert.Equal(t, tt.name+": status", a.Status, tt.status)
+		assert.HasPrefix(t, tt.name+": content type", a.ContentType, tt.contentType)
+		assert.Equal(t, tt.name+": body", string(a.Body), tt.want)
 	}
 }
 
@@ -114,8 +119,10 @@ func TestResponses(t *testing.T) {
 	t.Parallel()
 	s := vector(t, "Twilio docs")
 	receipt, err := Accept(s.source, s.request)
-	if err != nil || receipt.Handshake || string(receipt.Response.Body) != "<Response/>" || receipt.Response.ContentType != "text/xml" {
-		t.Errorf("Twilio: got %+v, %v", receipt, err)
+	if assert.NoError(t, "Twilio", err) {
+		assert.Equal(t, "Twilio: handshake", receipt.Handshake, false)
+		assert.Equal(t, "Twilio: body", string(receipt.Response.Body), "<Response/>")
+		assert.Equal(t, "Twilio: content type", receipt.Response.ContentType, "text/xml")
 	}
 	s = vector(t, "Stripe")
 	if receipt, err = Accept(s.source, s.request); err != nil || !receipt.Response.IsZero() {
@@ -158,8 +165,10 @@ func TestChecksHaveNoEvents(t *testing.T) {
 		"Zendesk":                   zendeskTest(t, zendeskTestSecret),
 		"Zendesk, without a secret": withoutSecret,
 	} {
-		if receipt, err := Accept(s.source, s.request); err != nil || !receipt.Handshake || len(receipt.Events) > 0 {
-			t.Errorf("%s: got %+v, %v", name, receipt, err)
+		receipt, err := Accept(s.source, s.request)
+		if assert.NoError(t, name, err) {
+			assert.Equal(t, name+": handshake", receipt.Handshake, true)
+			assert.Equal(t, name+": events", len(receipt.Events), 0)
 		}
 	}
 }
@@ -190,8 +199,9 @@ func TestResponsesInJSON(t *testing.T) {
 		"":   signed(t, "discord", `{"type":0}`),
 	} {
 		receipt, err := Accept(s.source, s.request)
-		if a := receipt.Response; err != nil || string(a.Body) != want || a.ContentType != "application/json" {
-			t.Errorf("%s: got %+v, %v", s.name, a, err)
+		if assert.NoError(t, s.name, err) {
+			assert.Equal(t, s.name+": body", string(receipt.Response.Body), want)
+			assert.Equal(t, s.name+": content type", receipt.Response.ContentType, "application/json")
 		}
 	}
 }
@@ -204,8 +214,10 @@ func TestWooCommerceChecksItsURL(t *testing.T) {
 	for _, s := range []sample{
 		{source: shop, request: post(ping)}, {source: token, request: post(ping, "X-Key", hush, "User-Agent", "WooCommerce/9.0 Hookshot")},
 	} {
-		if receipt, err := Accept(s.source, s.request); err != nil || receipt.Response.Status != 200 || len(receipt.Events) > 0 {
-			t.Errorf("got %+v, %v", receipt, err)
+		receipt, err := Accept(s.source, s.request)
+		if assert.NoError(t, "ping", err) {
+			assert.Equal(t, "status", receipt.Response.Status, 200)
+			assert.Equal(t, "events", len(receipt.Events), 0)
 		}
 	}
 	if receipt, err := Accept(token, post(ping, "X-Key", hush)); err != nil || len(receipt.Events) != 1 {

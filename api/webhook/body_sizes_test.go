@@ -9,6 +9,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -47,8 +48,10 @@ func TestLargestBodies(t *testing.T) {
 			source, body := tt.sample.source, tt.sample.request.Body
 			tt.sample.request.Raw = raw
 			receipt, err := Accept(source, tt.sample.request)
-			if err != nil || len(receipt.Events) != 1 || len(body) > statedSize {
-				t.Fatalf("%s, raw %t, %d bytes: %v", tt.name, raw, len(body), err)
+			what := fmt.Sprintf("%s, raw %t", tt.name, raw)
+			assert.AtMost(t, what+": body bytes", len(body), statedSize)
+			if !checkOneEvent(t, what, receipt, err) {
+				continue
 			}
 			long := strings.Repeat("h", 16<<10)
 			s := Stored{Payload: receipt.Events[0].Payload, Headers: http.Header{"Content-Type": {long}}}
@@ -60,10 +63,17 @@ func TestLargestBodies(t *testing.T) {
 				t.Fatalf("%s, raw %t: %d bytes, %v", tt.name, raw, len(b), err)
 			}
 			got, err := DecodeStored(b)
-			if err != nil || !bytes.Equal(got.Payload, s.Payload) || !bytes.Equal(got.Raw, s.Raw) || got.ContentType != s.ContentType ||
-				got.Headers.Get("Content-Type") != long {
-				t.Errorf("%s, raw %t: it changed in storage: %v", tt.name, raw, err)
+			if !assert.NoError(t, what+": decode", err) {
+				continue
 			}
+			if !bytes.Equal(got.Payload, s.Payload) {
+				t.Errorf("%s: the payload changed in storage: got %d bytes, stored %d", what, len(got.Payload), len(s.Payload))
+			}
+			if !bytes.Equal(got.Raw, s.Raw) {
+				t.Errorf("%s: the raw body changed in storage: got %d bytes, stored %d", what, len(got.Raw), len(s.Raw))
+			}
+			assert.Equal(t, what+": content type", got.ContentType, s.ContentType)
+			assert.Equal(t, what+": Content-Type header", got.Headers.Get("Content-Type"), long)
 		}
 	}
 }
@@ -76,8 +86,11 @@ func TestLargeEncoding(t *testing.T) {
 		{"bt_payload=PGEv%0APg%3D%3D", `"<a/>"`},
 	} {
 		b := fmt.Appendf(nil, "\x7f%c\x00%c\x01\x01\x00\x00%c%s\x00", i, len(tt.payload), len(tt.body), tt.body)
-		if s, err := DecodeStored(b); err != nil || string(s.Payload) != tt.payload || string(s.Raw) != tt.body {
-			t.Errorf("reading %d: %q, %v", i, s.Payload, err)
+		what := fmt.Sprint("reading ", i)
+		s, err := DecodeStored(b)
+		if assert.NoError(t, what, err) {
+			assert.Equal(t, what+": payload", string(s.Payload), tt.payload)
+			assert.Equal(t, what+": raw body", string(s.Raw), tt.body)
 		}
 		b[2]++ // the payload ends after the text
 		if _, err := DecodeStored(b); !errors.Is(err, ErrDamaged) {
@@ -131,8 +144,15 @@ func TestRawTakesAnyBytes(t *testing.T) {
 		s := signed(t, provider, "\x00\xff%;", "X-GitHub-Delivery", "d", "X-Shopify-Webhook-Id", "d", "X-Zendesk-Webhook-Invocation-Id", "d")
 		s.request.Raw = true
 		receipt, err := Accept(s.source, s.request)
-		if err != nil || len(receipt.Events) != 1 || !utf8.Valid(receipt.Events[0].Payload) || provider == "github" && receipt.Events[0].ID != "d" {
-			t.Errorf("%s: %+v, %v", provider, receipt, err)
+		if !checkOneEvent(t, provider, receipt, err) {
+			continue
+		}
+		e := receipt.Events[0]
+		if !utf8.Valid(e.Payload) {
+			t.Errorf("%s: payload = %q, want UTF-8", provider, e.Payload)
+		}
+		if provider == "github" {
+			assert.Equal(t, "github: id", e.ID, "d")
 		}
 		if provider == "adyen" && string(receipt.Response.Body) != "[accepted]" {
 			t.Errorf("Adyen gets %q", receipt.Response.Body)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const adyenBatch = `{"live":"false","notificationItems":[%s,%s]}`
@@ -30,13 +32,13 @@ func TestAdyenBatch(t *testing.T) {
 	if err != nil || len(receipt.Events) != 2 {
 		t.Fatalf("got %+v, %v", receipt, err)
 	}
-	if a := receipt.Response; string(a.Body) != "[accepted]" || a.Status != 200 || !strings.HasPrefix(a.ContentType, "text/plain") {
-		t.Errorf("the answer is %+v", a)
-	}
+	assert.Equal(t, "response body", string(receipt.Response.Body), "[accepted]")
+	assert.Equal(t, "status", receipt.Response.Status, 200)
+	assert.HasPrefix(t, "content type", receipt.Response.ContentType, "text/plain")
 	first, second := receipt.Events[0], receipt.Events[1]
-	if first.ID != "pspReference/AUTHORISATION/true" || first.Type != "payment.authorized" || first.RawType != "AUTHORISATION" {
-		t.Errorf("got %+v", first)
-	}
+	assert.Equal(t, "first id", first.ID, "pspReference/AUTHORISATION/true")
+	assert.Equal(t, "first type", first.Type, "payment.authorized")
+	assert.Equal(t, "first raw type", first.RawType, "AUTHORISATION")
 	if second.ID != "pspReference/NOTIFICATION_OF_CHARGEBACK/true" || second.Type != "chargeback.opened" {
 		t.Errorf("got %+v", second)
 	}
@@ -87,9 +89,9 @@ func TestSendGridBatch(t *testing.T) {
 		t.Fatalf("got %+v, %v", receipt, err)
 	}
 	e := receipt.Events[0]
-	if e.ID != "ZHJvcC0xMDk5NDkxOS1MUnpYbF9OSFN0T0doUTRrb2ZTbV9BLTA" || e.RawType != "dropped" || e.OccurredAt.Unix() != 1600112492 {
-		t.Errorf("got %+v", e)
-	}
+	assert.Equal(t, "id", e.ID, "ZHJvcC0xMDk5NDkxOS1MUnpYbF9OSFN0T0doUTRrb2ZTbV9BLTA")
+	assert.Equal(t, "raw type", e.RawType, "dropped")
+	assert.Equal(t, "occurred at", e.OccurredAt.Unix(), 1600112492)
 	if string(e.Payload) != strings.TrimSuffix(sendgridBody[1:], "]\r\n") {
 		t.Errorf("got %s", e.Payload)
 	}
@@ -101,13 +103,13 @@ func TestHubSpotBatch(t *testing.T) {
 	t.Parallel()
 	s := signed(t, "hubspot", `[ {"eventId":1,"portalId":2}, {"eventId":2,"portalId":2,"subscriptionType":"deal.creation"} ]`)
 	receipt, err := Accept(s.source, s.request)
-	if err != nil || len(receipt.Events) != 2 || receipt.Events[0].ID == receipt.Events[1].ID {
-		t.Fatalf("got %+v, %v", receipt, err)
-	}
-	if e := receipt.Events[1]; e.ID != "2//2//" || e.Type != "deal.creation" || string(e.Payload) !=
-		`{"eventId":2,"portalId":2,"subscriptionType":"deal.creation"}` {
-		t.Errorf("got %+v", e)
-	}
+	assert.Must(t, err)
+	assert.MustEqual(t, "events", len(receipt.Events), 2)
+	assert.NotEqual(t, "first id", receipt.Events[0].ID, receipt.Events[1].ID)
+	e := receipt.Events[1]
+	assert.Equal(t, "second id", e.ID, "2//2//")
+	assert.Equal(t, "second type", e.Type, "deal.creation")
+	assert.Equal(t, "second payload", string(e.Payload), `{"eventId":2,"portalId":2,"subscriptionType":"deal.creation"}`)
 	empty := signed(t, "hubspot", `[]`)
 	if receipt, err := Accept(empty.source, empty.request); err != nil || len(receipt.Events) != 0 {
 		t.Errorf("an empty batch: got %+v, %v", receipt, err)

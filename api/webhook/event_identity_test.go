@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // readAs reads a request whose ONE and TRY are replaced, in the body and in the headers.
@@ -69,13 +70,16 @@ func TestSharedAndUnusedIDs(t *testing.T) {
 		// The state machine finds a retry under another setting if one distinction begins with the other.
 		longest, before := read(content, "1", "1"), read(unset, "1", "1")
 		for _, setting := range []fsm.Dedupe{auto, fsm.DedupeID} {
-			if e := read(setting, "1", "1"); e.ID != longest.ID || !strings.HasPrefix(longest.Distinction, e.Distinction) || e.Former != longest.Former {
-				t.Errorf("%s: %s: a retry under %s is another event", c.provider, c.body, setting)
-			}
+			what := fmt.Sprintf("%s: %s: a retry under %s", c.provider, c.body, setting)
+			e := read(setting, "1", "1")
+			assert.Equal(t, what+": id", e.ID, longest.ID)
+			assert.HasPrefix(t, what+": longest distinction", longest.Distinction, e.Distinction)
+			assert.Equal(t, what+": former id", e.Former, longest.Former)
 		}
-		if longest.Former != (fsm.FormerID{ID: before.ID, Distinction: before.Distinction}) &&
-			(before.ID != longest.ID || !strings.HasPrefix(longest.Distinction, before.Distinction)) {
-			t.Errorf("%s: %s: a retry after the first setting is another event", c.provider, c.body)
+		if longest.Former != (fsm.FormerID{ID: before.ID, Distinction: before.Distinction}) {
+			what := fmt.Sprintf("%s: %s: a retry after the first setting, whose former id does not match", c.provider, c.body)
+			assert.Equal(t, what+": id", longest.ID, before.ID)
+			assert.HasPrefix(t, what+": distinction", longest.Distinction, before.Distinction)
 		}
 	}
 }
@@ -206,8 +210,12 @@ func TestOthersAndRetries(t *testing.T) {
 			return acceptedEvents(t, anySigned(t, tt.provider, r.Replace(tt.body), pairs...))[0]
 		}
 		first, retry, other := read("1", "1"), read("1", "2"), read("2", "1")
-		if tt.id != "" && (first.ID != tt.id || other.ID != tt.id) || tt.id == "" && !strings.HasPrefix(first.ID, "sha256:") {
-			t.Errorf("%s: %.100s: the ids are %q and %q, want %q", tt.provider, tt.body, first.ID, other.ID, tt.id)
+		what := fmt.Sprintf("%s: %.100s", tt.provider, tt.body)
+		if tt.id == "" {
+			assert.HasPrefix(t, what+": first id", first.ID, "sha256:")
+		} else {
+			assert.Equal(t, what+": first id", first.ID, tt.id)
+			assert.Equal(t, what+": other id", other.ID, tt.id)
 		}
 		if first.ID != retry.ID || first.Distinction != retry.Distinction {
 			t.Errorf("%s: %.100s: a retry is another event", tt.provider, tt.body)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // signed signs a body the way its provider does, with the secret hush, and adds headers in pairs.
@@ -238,9 +240,10 @@ func (tt eventTest) check(t *testing.T) {
 	t.Helper()
 	s := signed(t, tt.provider, tt.body, tt.headers...)
 	receipt, err := Accept(s.source, s.request)
-	if err != nil || len(receipt.Events) != 1 || receipt.Handshake {
-		t.Fatalf("%s\ngot %+v, %v", tt.body, receipt, err)
+	if !checkOneEvent(t, tt.body, receipt, err) {
+		t.FailNow()
 	}
+	assert.MustEqual(t, tt.body+": handshake", receipt.Handshake, false)
 	got, want := receipt.Events[0], tt.want
 	if want.Type == "" {
 		want.Type = want.RawType
@@ -253,10 +256,9 @@ func (tt eventTest) check(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if got.ID != want.ID || got.RawType != want.RawType || got.Type != want.Type {
-		t.Errorf("%s\ngot id %q, raw type %q, type %q\nwant %q, %q, %q", tt.body, got.ID, got.RawType, got.Type,
-			want.ID, want.RawType, want.Type)
-	}
+	assert.Equal(t, tt.body+": id", got.ID, want.ID)
+	assert.Equal(t, tt.body+": raw type", got.RawType, want.RawType)
+	assert.Equal(t, tt.body+": type", got.Type, want.Type)
 	if !got.OccurredAt.Equal(want.OccurredAt) {
 		t.Errorf("%s\ngot %v, want %v", tt.body, got.OccurredAt, want.OccurredAt)
 	}

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // Each target makes requests of what it is given. Nothing may panic, and what is accepted must hold a signature that the
@@ -25,8 +27,14 @@ func accepted(t *testing.T, s sample) bool {
 	receipt, err := Accept(s.source, s.request)
 	if err == nil {
 		for _, e := range receipt.Events {
-			if !usableID(e.ID) || !json.Valid(e.Payload) || (e.Type == "") != (e.RawType == "") {
-				t.Fatalf("accepted %+v", e)
+			if !usableID(e.ID) {
+				t.Fatalf("accepted the unusable id %q", e.ID)
+			}
+			if !json.Valid(e.Payload) {
+				t.Fatalf("accepted the payload %q, want JSON", e.Payload)
+			}
+			if (e.Type == "") != (e.RawType == "") {
+				t.Fatalf("accepted the type %q with the raw type %q, want both or neither", e.Type, e.RawType)
 			}
 		}
 	}
@@ -251,13 +259,21 @@ func FuzzWebhookJSON(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		value, err := parseValue(body)
-		if err == nil && (!json.Valid(body) || string(value) != strings.Trim(string(body), " \t\r\n")) {
-			t.Fatalf("read %q as %q", body, value)
+		if err == nil {
+			if !json.Valid(body) {
+				t.Fatalf("read the invalid JSON %q as %q", body, value)
+			}
+			assert.MustEqual(t, "value", string(value), strings.Trim(string(body), " \t\r\n"))
 		}
 		o, err := parseObject(body)
 		var members map[string]json.RawMessage
-		if err == nil && (json.Unmarshal(body, &members) != nil || len(members) != len(o)) {
-			t.Fatalf("read %q as %q", body, o)
+		if err == nil {
+			if err := json.Unmarshal(body, &members); err != nil {
+				t.Fatalf("read %q as %q, but encoding/json refuses it: %v", body, o, err)
+			}
+			if len(o) != len(members) {
+				t.Fatalf("read %q as %q, want %d members", body, o, len(members))
+			}
 		}
 		if elements, err := parseArray(body); err == nil {
 			for _, element := range elements {

@@ -3,6 +3,8 @@ package webhook
 import (
 	"errors"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestConfiguredHMAC(t *testing.T) {
@@ -55,8 +57,9 @@ func TestConfiguredHMAC(t *testing.T) {
 		s := sample{source: withSecret("generic", tt.secret), request: post(tt.body, tt.pairs...)}
 		s.source.HMAC, s.source.NotificationURL, s.request.URL = &tt.hmac, tt.url, url
 		receipt, err := Accept(s.source, s.request)
-		if err != nil || len(receipt.Events) != 1 || receipt.Events[0].ID != tt.id || receipt.Events[0].Type != tt.kind {
-			t.Errorf("%s: got %+v, %v", tt.name, receipt, err)
+		if checkOneEvent(t, tt.name, receipt, err) {
+			assert.Equal(t, tt.name+": id", receipt.Events[0].ID, tt.id)
+			assert.Equal(t, tt.name+": type", receipt.Events[0].Type, tt.kind)
 		}
 		for i := 0; i < len(tt.pairs); i += 2 {
 			c := s.clone()
@@ -128,9 +131,7 @@ func TestSignedURL(t *testing.T) {
 		"https://[::1]:443/x":  "https://[::1]/x",
 		"https://[::1]/x":      "https://[::1]:443/x",
 	} {
-		if got := portVariants(url); len(got) != 2 || got[0] != url || got[1] != want {
-			t.Errorf("%s: got %q, want %q", url, got, want)
-		}
+		assert.SliceEqual(t, "variants of "+url, portVariants(url), []string{url, want})
 	}
 	for _, url := range []string{"", "x", "ftp://a/x", "https://%zz", "https:///x", "/x"} {
 		if got := portVariants(url); len(got) != 1 || got[0] != url {

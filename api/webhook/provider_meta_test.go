@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // whatsappBody has one change, for the business's number 100.
@@ -97,8 +99,9 @@ func TestThreadsHasATypeAndKeepsItsID(t *testing.T) {
 		body := `{"topic":"moderate","values":` + values + `}`
 		untyped := Event{Payload: []byte(body)}
 		untyped.identify()
-		if e := eventsOf(t, signed(t, "meta", body))[0]; e.Type != "moderate.replies" || e.ID != untyped.ID || string(e.Payload) != body {
-			t.Errorf("%s: got the type %q and the id %s, want %s", body, e.Type, e.ID, untyped.ID)
-		}
+		e := eventsOf(t, signed(t, "meta", body))[0]
+		assert.Equal(t, body+": type", e.Type, "moderate.replies")
+		assert.Equal(t, body+": id", e.ID, untyped.ID)
+		assert.Equal(t, "payload", string(e.Payload), body)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestPayPal(t *testing.T) {
@@ -18,9 +20,9 @@ func TestPayPal(t *testing.T) {
 		t.Fatalf("got %+v, %v", receipt, err)
 	}
 	e := receipt.Events[0]
-	if e.ID != "WH-9UG43882HX7271132-6E0871324L7949614" || e.Type != "payment.succeeded" || e.OccurredAt.Unix() != 1474495245 {
-		t.Errorf("got %+v", e)
-	}
+	assert.Equal(t, "id", e.ID, "WH-9UG43882HX7271132-6E0871324L7949614")
+	assert.Equal(t, "type", e.Type, "payment.succeeded")
+	assert.Equal(t, "occurred at", e.OccurredAt.Unix(), 1474495245)
 }
 
 // TestPayPalCertificateURL: certificates are fetched from PayPal's hosts only, whatever the request says.
@@ -118,8 +120,11 @@ func TestPayPalWithoutCertificate(t *testing.T) {
 	down := errors.New("connection refused")
 	s := paypalSample(t)
 	s.source.Certificates = func(string) ([]*x509.Certificate, error) { return nil, down }
-	if _, err := Accept(s.source, s.request); !errors.Is(err, ErrUnavailable) || !errors.Is(err, down) || errors.Is(err, ErrInvalidSignature) {
-		t.Errorf("got %v", err)
+	_, err := Accept(s.source, s.request)
+	assert.ErrorIs(t, "accept", err, ErrUnavailable)
+	assert.ErrorIs(t, "accept", err, down)
+	if errors.Is(err, ErrInvalidSignature) {
+		t.Errorf("got %v, want it not to wrap ErrInvalidSignature", err)
 	}
 	s.source.Certificates = nil
 	if _, err := Accept(s.source, s.request); !errors.Is(err, ErrNotConfigured) {

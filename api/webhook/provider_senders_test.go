@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // mailgunSignature was computed by another program, with the key key-hush.
@@ -98,9 +100,13 @@ func TestMetaBatchesAreSplit(t *testing.T) {
 
 	page := signed(t, "meta", `{"object":"page","entry":[{"time":1,"changes":[{"field":"feed"}]},{"time":2,"changes":[{"field":"feed"}]},`+
 		`{"time":3,"messaging":[{"read":{}},{"message":{"mid":"m1"}}]},{"time":4,"messaging":[{"read":{}}]},7]}`)
-	if e := eventsOf(t, page); len(e) != 6 || e[0].Type != "page.feed" || sameEvent(e[0], e[1]) || e[3].ID != "m1" ||
-		e[3].Type != "page.messaging" || !sameEvent(e[2], e[4]) {
-		t.Errorf("got %+v", e)
+	e := eventsOf(t, page)
+	if assert.Equal(t, "events of the page", len(e), 6) {
+		assert.Equal(t, "type of event 0", e[0].Type, "page.feed")
+		assert.Equal(t, "events 0 and 1 are duplicates", sameEvent(e[0], e[1]), false)
+		assert.Equal(t, "id of event 3", e[3].ID, "m1")
+		assert.Equal(t, "type of event 3", e[3].Type, "page.messaging")
+		assert.Equal(t, "events 2 and 4 are duplicates", sameEvent(e[2], e[4]), true)
 	}
 
 	huge := signed(t, "meta", `{"a":"`+strings.Repeat("a", 1<<19)+`","entry":[`+strings.Repeat("{},", 99)+`{}]}`)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // Each provider that can be re-signed is re-signed so that its own rules accept the webhook a day later, with another secret.
@@ -218,8 +220,12 @@ func TestResignSecretWarning(t *testing.T) {
 		{"meta", appSecret + "|token", ""},
 	} {
 		got := ResignSecretWarning(c.provider, c.secret)
-		if (got == "") != (c.want == "") || !strings.Contains(got, c.want) || strings.Contains(got, "canary") {
-			t.Errorf("%s, %s: the warning is %q, want %q", c.provider, c.secret, got, c.want)
+		what := c.provider + ", " + c.secret + ": warning"
+		if c.want == "" {
+			assert.Equal(t, what, got, "")
+		} else {
+			assert.Contains(t, what, got, c.want)
 		}
+		assert.Lacks(t, what, got, "canary")
 	}
 }

@@ -12,6 +12,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // sample is a request that is signed well.
@@ -86,4 +88,10 @@ func sha256Hex(text string) string {
 func sha1Raw(text string) string {
 	sum := sha1.Sum([]byte(text))
 	return string(sum[:])
+}
+
+// checkOneEvent checks that Accept succeeded with exactly one event, and returns whether it did.
+func checkOneEvent(t *testing.T, what string, receipt Receipt, err error) bool {
+	t.Helper()
+	return assert.NoError(t, what, err) && assert.Equal(t, what+": events", len(receipt.Events), 1)
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestSign compares our signatures with published vectors, and verifies them.
@@ -42,9 +44,12 @@ func TestProviders(t *testing.T) {
 			t.Errorf("%s comes after %s", p.Name, list[i-1].Name)
 		}
 		names = append(names, p.Name)
-		if p.Title == "" || p.SignatureHeader == "" || p.Signed == "" || p.ID == "" || p.Secret == "" || p.SecretAt == "" {
-			t.Errorf("%s: something is not told: %+v", p.Name, p)
-		}
+		assert.NotEqual(t, p.Name+": Title", p.Title, "")
+		assert.NotEqual(t, p.Name+": SignatureHeader", p.SignatureHeader, "")
+		assert.NotEqual(t, p.Name+": Signed", p.Signed, "")
+		assert.NotEqual(t, p.Name+": ID", p.ID, "")
+		assert.NotEqual(t, p.Name+": Secret", p.Secret, "")
+		assert.NotEqual(t, p.Name+": SecretAt", p.SecretAt, "")
 		if p.Name != "generic" && p.Documentation == "" {
 			t.Errorf("%s: where is it documented?", p.Name)
 		}

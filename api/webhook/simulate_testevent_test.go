@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestTestEventsAreAccepted: by their source alone, and each as an event of its own.
@@ -31,8 +33,9 @@ func TestTestEventsAreAccepted(t *testing.T) {
 		if p.SecretName == "" || p.AddressAt == "" {
 			t.Errorf("%s lacks the words for its form", p.Name)
 		}
-		if p.CanTest() != strings.Contains(p.Signed+p.Secret, "HMAC") && !strings.HasPrefix(p.Signed, "none;") && p.Name != "gitlab" {
-			t.Errorf("%s signs by %s, and CanTest is %v", p.Name, p.Signed, p.CanTest())
+		sendsSecret := strings.HasPrefix(p.Signed, "none;") || p.Name == "gitlab"
+		if !sendsSecret {
+			assert.Equal(t, p.Name+" signs by "+p.Signed+": CanTest", p.CanTest(), strings.Contains(p.Signed+p.Secret, "HMAC"))
 		}
 		if strings.HasPrefix(p.Signed, "none;") && !p.CanTest() {
 			t.Errorf("%s sends its secret, and cannot be tested", p.Name)
@@ -56,9 +59,12 @@ func TestTestEventsAreAccepted(t *testing.T) {
 				t.Fatalf("%+v: %v", s, err)
 			}
 			got, err := Accept(s, r)
-			if err != nil || len(got.Events) != 1 || !strings.HasSuffix(got.Events[0].Type, TestType) || got.Events[0].ID == seen {
-				t.Fatalf("%+v: %+v, %v", s, got, err)
+			what := fmt.Sprintf("%+v", s)
+			if !checkOneEvent(t, what, got, err) {
+				continue
 			}
+			assert.HasSuffix(t, what+": type", got.Events[0].Type, TestType)
+			assert.NotEqual(t, what+": id", got.Events[0].ID, seen)
 			seen = got.Events[0].ID
 			wantSpacesOptional(t, s, url, r)
 			if _, err := Accept(other, r); !errors.Is(err, ErrInvalidSignature) {
@@ -119,8 +125,10 @@ func TestOwnPayloadOfEachProvider(t *testing.T) {
 	}
 	for provider, body := range bodies {
 		r, e, err := ReadTestPayload(Source{Provider: provider}, []byte(body), "own_1", "invoice.paid", at)
-		if err != nil || e.ID != "own_1" || e.RawType != "invoice.paid" || string(r.Body) != body {
-			t.Errorf("%s: the event is %+v, and the error %v", provider, e, err)
+		if assert.NoError(t, provider, err) {
+			assert.Equal(t, provider+": id", e.ID, "own_1")
+			assert.Equal(t, provider+": raw type", e.RawType, "invoice.paid")
+			assert.Equal(t, provider+": body", string(r.Body), body)
 		}
 	}
 }
@@ -129,8 +137,10 @@ func TestOwnPayloadKeepsItsType(t *testing.T) {
 	t.Parallel()
 	stripe := Source{Provider: "stripe"}
 	_, e, err := ReadTestPayload(stripe, []byte(`{"id":"evt_real","type":"payment_intent.succeeded"}`), "own_1", "", time.Now())
-	if err != nil || e.ID != "own_1" || e.RawType != "payment_intent.succeeded" || e.Type != "payment.succeeded" {
-		t.Errorf("the event is %+v, and the error %v", e, err)
+	if assert.NoError(t, "read the payload", err) {
+		assert.Equal(t, "id", e.ID, "own_1")
+		assert.Equal(t, "raw type", e.RawType, "payment_intent.succeeded")
+		assert.Equal(t, "type", e.Type, "payment.succeeded")
 	}
 	_, e, err = ReadTestPayload(stripe, []byte(`{"type":"invoice.paid"}`), "own_1", "", time.Now())
 	if err != nil || e.RawType != "invoice.paid" {
@@ -192,8 +202,10 @@ func TestOwnFormLosesItsFinalNewline(t *testing.T) {
 	for body, want := range map[string]string{form + "\n": form, form + "\r\n\r\n": form, "{}\n": "{}\n"} {
 		for _, provider := range []string{"twilio", "slack"} {
 			r, e, err := ReadTestPayload(Source{Provider: provider}, []byte(body), "own_1", "", time.Now())
-			if err != nil || string(r.Body) != want || strings.Contains(string(e.Payload), `\n`) {
-				t.Errorf("%s, %q: the body is %q, the payload %s, and the error %v", provider, body, r.Body, e.Payload, err)
+			what := fmt.Sprintf("%s, %q", provider, body)
+			if assert.NoError(t, what, err) {
+				assert.Equal(t, what+": body", string(r.Body), want)
+				assert.Lacks(t, what+": payload", string(e.Payload), `\n`)
 			}
 		}
 	}

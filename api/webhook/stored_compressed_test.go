@@ -13,6 +13,8 @@ import (
 	"slices"
 	"testing"
 	"testing/synctest"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // commitsJSON returns a push of about that size, whose commits differ in a hash of that many bytes.
@@ -52,9 +54,12 @@ func TestCompressed(t *testing.T) {
 		"what level 5 accepted": {Stored{Payload: quote(string(toUTF8(binary))), Raw: binary}, binary, false, false, len(quote(string(toUTF8(binary))))},
 	} {
 		b, err := EncodeCompressed(c.stored, c.body)
-		if err != nil || len(b) > MaxLargeBytes || IsCompressed(b) != c.compressed || IsOversize(b) != c.oversize {
-			t.Errorf("%s: %d bytes, compressed %t, oversize %t, %v", name, len(b), IsCompressed(b), IsOversize(b), err)
+		if !assert.NoError(t, name, err) {
+			continue
 		}
+		assert.AtMost(t, name+": bytes", len(b), MaxLargeBytes)
+		assert.Equal(t, name+": compressed", IsCompressed(b), c.compressed)
+		assert.Equal(t, name+": oversize", IsOversize(b), c.oversize)
 		if n := DecodedSize(b); n < c.decoded || n > c.decoded+100 {
 			t.Errorf("%s: the decoded size is %d, want about %d", name, n, c.decoded)
 		}
@@ -101,9 +106,10 @@ func TestCompressedIsBounded(t *testing.T) {
 func TestCompressedFormat(t *testing.T) {
 	t.Parallel()
 	b, _ := hex.DecodeString("7e0702" + "28b52ffd2007" + "390000" + "010000027b7d00")
-	if s, err := DecodeStored(b); err != nil || string(s.Payload) != "{}" || DecodedSize(b) != 7 {
-		t.Errorf("%+v, %v", s, err)
-	}
+	s, err := DecodeStored(b)
+	assert.Must(t, err)
+	assert.Equal(t, "payload", string(s.Payload), "{}")
+	assert.Equal(t, "decoded size", DecodedSize(b), 7)
 }
 
 // FuzzCompressed: a decoded event is no larger than DecodedSize has said, and every payload comes back as it was.

@@ -2,8 +2,11 @@ package webhook
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestHubSpotsPlainHashesTolerateNothing: whoever has seen such a hash can compute that of a longer body.
@@ -15,8 +18,12 @@ func TestHubSpotsPlainHashesTolerateNothing(t *testing.T) {
 			for _, raw := range []bool{false, true} {
 				r := post(body, hubspotSignature, sha256Hex(hush+before+body), hubspotVersion, version)
 				r.Raw = raw
-				if _, err := Accept(withSecret("hubspot", hush), r); body == genuine && err != nil || body != genuine && !errors.Is(err, ErrUnreadable) {
-					t.Errorf("%s, raw %t: %q: %v", version, raw, body, err)
+				what := fmt.Sprintf("%s, raw %t: %q", version, raw, body)
+				_, err := Accept(withSecret("hubspot", hush), r)
+				if body == genuine {
+					assert.NoError(t, what, err)
+				} else {
+					assert.ErrorIs(t, what, err, ErrUnreadable)
 				}
 			}
 		}

@@ -1,10 +1,13 @@
 package webhook
 
 import (
+	"fmt"
 	"net/http"
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // timedSamples have a signed timestamp. Each was received a second after it.
@@ -127,8 +130,10 @@ func TestParseTimestamp(t *testing.T) {
 		{"2019-06-28", rfc3339, ""},
 	} {
 		got, ok := tt.format.parse(tt.text)
-		if ok != (tt.want != "") || ok && got.Format(time.RFC3339Nano) != tt.want {
-			t.Errorf("%q: got %v, %v, want %q", tt.text, got, ok, tt.want)
+		what := fmt.Sprintf("%q", tt.text)
+		assert.Equal(t, what+": valid", ok, tt.want != "")
+		if ok {
+			assert.Equal(t, what+": time", got.Format(time.RFC3339Nano), tt.want)
 		}
 	}
 }

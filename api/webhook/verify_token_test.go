@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const tokenSecret = "to+ken/0123456789="
@@ -53,18 +55,20 @@ func TestTokens(t *testing.T) {
 		}
 		r := withQuery(post(demoBody, c.headers...), "POST", c.query)
 		got, err := Accept(s, r)
-		if c.good != (err == nil) || !c.good && !errors.Is(err, ErrInvalidSignature) {
-			t.Errorf("%+v: %v", c, err)
-		}
+		what := fmt.Sprintf("%+v", c)
 		if !c.good {
+			assert.ErrorIs(t, what, err, ErrInvalidSignature)
+			continue
+		}
+		if !assert.NoError(t, what, err) {
 			continue
 		}
 		kept := KeptHeaders(r.Header)
 		kept.Set("X-Original-Uri", r.URL)
 		s.DropSecrets(kept)
-		if e := got.Events[0]; e.ID != "evt_1" || e.Type != "demo" || strings.Contains(fmt.Sprint(kept, got.Query), "0123456789") {
-			t.Errorf("%+v: %+v with %v", c, got, kept)
-		}
+		assert.Equal(t, what+": id", got.Events[0].ID, "evt_1")
+		assert.Equal(t, what+": type", got.Events[0].Type, "demo")
+		assert.Lacks(t, what+": kept headers and query", fmt.Sprint(kept, got.Query), "0123456789")
 		if !LooksSigned(s, r) || LooksSigned(s, post(demoBody)) {
 			t.Errorf("%+v: a request with a token and one without look alike", c)
 		}
@@ -161,11 +165,18 @@ func TestChallenges(t *testing.T) {
 		{inBody, "POST", "k=other", `{"a":{"c":"text"}}`, ""},
 	} {
 		got, err := Accept(c.source, withQuery(post(c.body), c.method, c.query))
-		if (err == nil) != (c.want != "") || string(got.Response.Body) != c.want || len(got.Events) > 0 {
-			t.Errorf("%s %.80s: %+v, %v", c.method, c.query, got, err)
+		what := fmt.Sprintf("%s %.80s", c.method, c.query)
+		if c.want == "" {
+			assert.NotEqual(t, what+": error", err, nil)
+		} else {
+			assert.NoError(t, what, err)
 		}
-		if err == nil && (!got.Handshake || got.Response.Status != http.StatusOK || got.Response.ContentType != "text/plain; charset=utf-8") {
-			t.Errorf("%s %.80s: %+v", c.method, c.query, got)
+		assert.Equal(t, what+": body", string(got.Response.Body), c.want)
+		assert.Equal(t, what+": events", len(got.Events), 0)
+		if err == nil {
+			assert.Equal(t, what+": handshake", got.Handshake, true)
+			assert.Equal(t, what+": status", got.Response.Status, http.StatusOK)
+			assert.Equal(t, what+": content type", got.Response.ContentType, "text/plain; charset=utf-8")
 		}
 	}
 	if got, err := Accept(inBody, withQuery(post(demoBody), "POST", "k=hush")); err != nil || len(got.Events) != 1 {
