@@ -4,10 +4,11 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // redacted runs JSON, and holds what is true of every result.
@@ -302,9 +303,9 @@ func TestHeader(t *testing.T) {
 			t.Errorf("%s: got %q, want %q", name, got[name], want[name])
 		}
 	}
-	if len(got) != len(want) || !reflect.DeepEqual(sent, before) || !reflect.DeepEqual(Header(got), got) {
-		t.Errorf("got %d headers of %d, or others were changed", len(got), len(want))
-	}
+	assert.Equal(t, "headers", len(got), len(want))
+	assert.DeepEqual(t, "original headers", sent, before)
+	assert.DeepEqual(t, "headers redacted twice", Header(got), got)
 	if Header(nil) != nil {
 		t.Error("of no headers something was made")
 	}
