@@ -12,6 +12,7 @@ import (
 
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
@@ -45,9 +46,11 @@ func TestEveryFormConvertsOnce(t *testing.T) {
 			t.Fatal(err)
 		}
 		results := int(old.Sections[5].Records)
-		if m := restore(t, golden(t, form)); m.Directory().FeatureLevel != 1 || m.Records() != results || m.Locks() == 0 {
-			t.Errorf("form %d: level %d, %d records, %d locks", form, m.Directory().FeatureLevel, m.Records(), m.Locks())
-		}
+		what := fmt.Sprint("form ", form)
+		m := restore(t, golden(t, form))
+		assert.Equal(t, what+": feature level", m.Directory().FeatureLevel, 1)
+		assert.Equal(t, what+": records", m.Records(), results)
+		assert.NotEqual(t, what+": locks", m.Locks(), 0)
 		converted, err := io.ReadAll(NewReader(bytes.NewReader(golden(t, form))))
 		if err := errors.Join(err, iotest.TestReader(NewReader(bytes.NewReader(converted)), converted)); err != nil {
 			t.Errorf("form %d: %v", form, err)
@@ -87,9 +90,12 @@ func TestLocksCountAsTheStoreCountsThem(t *testing.T) {
 		c, r := newConverter(), record{rest: old.out}
 		c.clockMs = now
 		c.lock(&r)
-		if counted := c.stored[1][l.ExpiresAtMs()/hourMs] == l.Size(); r.bad || (len(r.out) > 0) != x.kept || counted != x.kept {
-			t.Errorf("%+v: record %+v, stored bytes %v", x, r, c.stored)
-		}
+		what := fmt.Sprintf("%+v", x)
+		assert.Equal(t, what+": bad record", r.bad, false)
+		kept := len(r.out) > 0
+		assert.Equal(t, what+": kept", kept, x.kept)
+		counted := c.stored[1][l.ExpiresAtMs()/hourMs] == l.Size()
+		assert.Equal(t, fmt.Sprintf("%s: %d bytes counted in %v", what, l.Size(), c.stored), counted, x.kept)
 		for n := range old.out {
 			r := record{rest: old.out[:n]}
 			if c.lock(&r); !r.bad {
