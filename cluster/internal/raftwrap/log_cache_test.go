@@ -50,9 +50,14 @@ func TestLogCache(t *testing.T) {
 			if inMemory := store.reads == 0; inMemory != (lo <= i && i <= hi) {
 				t.Fatalf("%s: entry %d in memory: %v", what, i, inMemory)
 			}
-			if want := store.InmemStore.GetLog(i, &stored); !errors.Is(err, want) || log.Index != stored.Index || log.Term != stored.Term {
-				t.Fatalf("%s: entry %d is %d of term %d, %v; the log has %d of term %d, %v",
-					what, i, log.Index, log.Term, err, stored.Index, stored.Term, want)
+			if want := store.InmemStore.GetLog(i, &stored); !errors.Is(err, want) {
+				t.Fatalf("%s: entry %d: error = %v, want %v", what, i, err, want)
+			}
+			if log.Index != stored.Index {
+				t.Fatalf("%s: entry %d: index = %d, want %d", what, i, log.Index, stored.Index)
+			}
+			if log.Term != stored.Term {
+				t.Fatalf("%s: entry %d: term = %d, want %d", what, i, log.Term, stored.Term)
 			}
 			if lo <= i && i <= hi {
 				size += EntryBytes(&log)
