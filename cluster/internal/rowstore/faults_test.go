@@ -17,6 +17,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -118,8 +119,10 @@ func TestFreedSpaceLosesNothing(t *testing.T) {
 		f := openFaulty(t, use.kind, use.name, true, func() error { return syscall.ENOSPC })
 		use.call(f.DB)
 		checkpoint(t, f.DB, "second")
-		if err := readAll(open(t, f.options.FS, "second"), store.KindRecord, 5000); err != nil || f.armed.Load() || len(f.fatal) > 0 {
-			t.Errorf("%v; the disk is still full: %t; %d failures", err, f.armed.Load(), len(f.fatal))
+		err := readAll(open(t, f.options.FS, "second"), store.KindRecord, 5000)
+		if assert.NoError(t, "read the checkpoint", err) {
+			assert.Equal(t, "the disk is still full", f.armed.Load(), false)
+			assert.Equal(t, "fatal failures", len(f.fatal), 0)
 		}
 	}, writes)
 }
@@ -237,8 +240,12 @@ func TestFlippedBitGivesNoWrongAnswer(t *testing.T) {
 			}
 			defer d.Close()
 			err = readAll(d, store.KindKey, n)
-			if synctest.Wait(); errors.Is(err, errWrong) || err != nil && !fatal.Load() {
-				t.Errorf("byte %d of %d: %v; fatal: %t", at, len(content), err, fatal.Load())
+			synctest.Wait()
+			if errors.Is(err, errWrong) {
+				t.Errorf("byte %d of %d: the damage reached the reader: %v", at, len(content), err)
+			}
+			if err != nil && !fatal.Load() {
+				t.Errorf("byte %d of %d: the read failed without a call of Fatal: %v", at, len(content), err)
 			}
 			if err != nil {
 				noticed++

@@ -1,11 +1,13 @@
 package rowstore
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestFiltersStaySmallAndPassTheirKeys(t *testing.T) {
@@ -21,8 +23,10 @@ func TestFiltersStaySmallAndPassTheirKeys(t *testing.T) {
 		}
 		filter := w.Finish(nil)
 		passes := func(i int) bool { return smallFilters{}.MayContain(pebble.TableFilter, filter, row(c.kind, i)) }
-		if len(filter) > 330_000 || !passes(0) || !passes(c.keys-1) || passes(-1) == c.filtered {
-			t.Errorf("%+v: %d bytes; first, last and unknown key pass: %t, %t, %t", c, len(filter), passes(0), passes(c.keys-1), passes(-1))
-		}
+		what := fmt.Sprintf("%+v", c)
+		assert.AtMost(t, what+": filter bytes", len(filter), 330_000)
+		assert.Equal(t, what+": the first key passes", passes(0), true)
+		assert.Equal(t, what+": the last key passes", passes(c.keys-1), true)
+		assert.Equal(t, what+": an unknown key passes", passes(-1), !c.filtered)
 	}
 }

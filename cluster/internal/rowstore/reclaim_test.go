@@ -287,9 +287,10 @@ func TestCompactionThatMeetsAFullDiskWaits(t *testing.T) {
 				f.armed.Store(true)
 				f.compactions.resume()
 				synctest.Wait()
-				if s := f.Stats(); len(f.fatal) > 0 || !f.compactions.paused() || s.HeadroomBytes < usualCompaction*testMemtable {
-					t.Fatalf("%d failures; %+v", len(f.fatal), s)
-				}
+				s := f.Stats()
+				assert.MustEqual(t, "fatal failures", len(f.fatal), 0)
+				assert.MustEqual(t, "compactions paused", f.compactions.paused(), true)
+				assert.AtLeast(t, "headroom bytes", s.HeadroomBytes, usualCompaction*testMemtable)
 				f.armed.Store(false)
 				time.Sleep(3 * retryAfter)
 				if s := f.Stats(); f.compactions.paused() || s.HeadroomBytes != usualCompaction*testMemtable {

@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const deadline, testMemtable = 10 * time.Second, 512 << 10
@@ -87,9 +88,11 @@ func TestCheckpointsShareTables(t *testing.T) {
 			tables++
 		}
 	}
-	if s := d.Stats(); tables != 2 || s.Tables != tables || s.DiskBytes < 20_000 || s.WrittenBytes < 20_000 {
-		t.Errorf("%d tables and %+v, want one for each kind", tables, s)
-	}
+	s := d.Stats()
+	assert.Equal(t, "table files, one for each kind", tables, 2)
+	assert.Equal(t, "Tables", s.Tables, tables)
+	assert.AtLeast(t, "DiskBytes", s.DiskBytes, 20_000)
+	assert.AtLeast(t, "WrittenBytes", s.WrittenBytes, 20_000)
 	if err := d.Checkpoint(filepath.Join(dir, "a")); !errors.Is(err, os.ErrExist) {
 		t.Errorf("a checkpoint over another: %v", err)
 	}
@@ -224,8 +227,11 @@ func TestRecentRowsAreBoundedAndCurrent(t *testing.T) {
 	for range 4 {
 		readers.Go(func() {
 			for i := range 2 * n {
-				if got, ok := d.Get(row(store.KindRecord, i)); ok != (i < n) || ok && string(got) != string(value(i)) {
-					t.Errorf("row %d is wrong", i)
+				got, ok := d.Get(row(store.KindRecord, i))
+				if ok != (i < n) {
+					t.Errorf("row %d: found = %t, want %t", i, ok, i < n)
+				} else if ok && string(got) != string(value(i)) {
+					t.Errorf("row %d = %.40q, want %.40q", i, got, value(i))
 				}
 			}
 		})
@@ -273,8 +279,12 @@ func TestReadBesideACommitIsNotRemembered(t *testing.T) {
 			dropped = []store.Range{{From: key, To: row(store.KindKey, 1)}}
 		}
 		d.Commit([]store.Write{{Key: key, Value: want}}, dropped)
-		if got, ok := d.Get(key); ok != (dropped == nil) || ok && !bytes.Equal(got, want) {
-			t.Fatalf("after commit %d: %v, %t", i, got, ok)
+		got, ok := d.Get(key)
+		if ok != (dropped == nil) {
+			t.Fatalf("after commit %d: found = %t, want %t", i, ok, dropped == nil)
+		}
+		if ok && !bytes.Equal(got, want) {
+			t.Fatalf("after commit %d: value = %v, want %v", i, got, want)
 		}
 	}
 }
