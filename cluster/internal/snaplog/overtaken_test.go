@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestOvertaken(t *testing.T) {
@@ -64,10 +66,11 @@ func TestAdjoin(t *testing.T) {
 	}
 	s.note(Meta{Index: 10, Term: 5, Restored: true})
 	got := s.adjoin(follows, there)
-	if got.PrevLogEntry != 0 || got.PrevLogTerm != 0 || got.Term != 6 || got.LeaderCommitIndex != 3 ||
-		follows.PrevLogEntry != 10 {
-		t.Errorf("%+v became %+v", follows, got)
-	}
+	assert.Equal(t, "PrevLogEntry", got.PrevLogEntry, 0)
+	assert.Equal(t, "PrevLogTerm", got.PrevLogTerm, 0)
+	assert.Equal(t, "Term", got.Term, 6)
+	assert.Equal(t, "LeaderCommitIndex", got.LeaderCommitIndex, 3)
+	assert.Equal(t, "PrevLogEntry of the original request", follows.PrevLogEntry, 10)
 	for _, other := range []*raft.AppendEntriesRequest{
 		{Term: 6, PrevLogEntry: 11, PrevLogTerm: 5}, {Term: 6, PrevLogEntry: 9, PrevLogTerm: 5}, {Term: 6},
 	} {

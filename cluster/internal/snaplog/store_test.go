@@ -4,7 +4,6 @@ import (
 	"errors"
 	"hash/maphash"
 	"log/slog"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // failingSink fails at its first write.
@@ -39,9 +39,9 @@ func TestUnwritableSnapshotIsCancelled(t *testing.T) {
 		t.Fatal(err)
 	}
 	err = captured.Persist(&snapshotSink{SnapshotSink: sink, store: store})
-	if err == nil || !strings.Contains(err.Error(), "no space left") || !sink.cancelled || sink.closed {
-		t.Errorf("%v, cancelled %v, closed %v", err, sink.cancelled, sink.closed)
-	}
+	assert.ErrorContains(t, err, "no space left")
+	assert.Equal(t, "sink cancelled", sink.cancelled, true)
+	assert.Equal(t, "sink closed", sink.closed, false)
 }
 
 func TestPortableSnapshotShrinksWithTheStore(t *testing.T) {
