@@ -12,6 +12,7 @@ import (
 
 	"github.com/syllecta/syllecta/cluster/internal/rowstore"
 	"github.com/syllecta/syllecta/fsm/store"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
@@ -81,8 +82,9 @@ func TestDamagedTableEntersNoSnapshot(t *testing.T) {
 			if err := os.WriteFile(table, content, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			if _, err := save(s, rows, 2); err == nil || damage == nil || !strings.Contains(damage.Error(), table) {
-				t.Errorf("the snapshot returns %v, and reports %v", err, damage)
+			_, err = save(s, rows, 2)
+			if assert.NotEqual(t, "error of the snapshot", err, nil) {
+				assert.ErrorContains(t, damage, table)
 			}
 			if got, _ := Newest(s.dir); got != newest {
 				t.Errorf("the newest snapshot is %s", got)

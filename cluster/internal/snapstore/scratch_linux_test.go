@@ -10,12 +10,12 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -64,7 +64,8 @@ func TestStartGoesOnBesideAScratchThatItCannotRemove(t *testing.T) {
 	defer os.Chmod(scratch, 0o700)
 	var log bytes.Buffer
 	_, _, err := Open(dataDir, slog.New(slog.NewTextHandler(&log, nil)), hclog.NewNullLogger())
-	if err != nil || !strings.Contains(log.String(), "WARN") || !strings.Contains(log.String(), scratch) {
-		t.Errorf("%v; log: %s", err, &log)
+	if err != nil {
+		t.Fatalf("%v; log: %s", err, &log)
 	}
+	assert.Contains(t, "log", log.String(), "WARN", scratch)
 }
