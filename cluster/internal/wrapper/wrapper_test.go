@@ -73,8 +73,12 @@ func TestDamageIsNoticed(t *testing.T) {
 			if err == nil { // it is not recognised, so the next reader must refuse it
 				_, err = snapshot.Verify(bytes.NewReader(got))
 			}
-			if err == nil || string(got) == "backup" && !errors.Is(err, snapshot.ErrCorrupt) && !errors.Is(err, snapshot.ErrTruncated) {
-				t.Fatalf("damage at byte %d: %q, %v", at, got, err)
+			if err == nil {
+				t.Fatalf("damage at byte %d: read %q, want an error", at, got)
+			}
+			namesDamage := errors.Is(err, snapshot.ErrCorrupt) || errors.Is(err, snapshot.ErrTruncated)
+			if string(got) == "backup" && !namesDamage {
+				t.Fatalf("damage at byte %d: error = %v, want ErrCorrupt or ErrTruncated", at, err)
 			}
 		}
 		failure := errors.New("the connection broke")
