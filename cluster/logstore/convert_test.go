@@ -2,6 +2,7 @@ package logstore
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -98,8 +100,9 @@ func TestConvert(t *testing.T) {
 			want.Done = true
 			progress := int64(0)
 			c, err := Convert(dir, convertOptions(to, false), func(n int64) { progress += n })
-			if err != nil || c != want || progress != 2*want.Bytes { // written, and read again
-				t.Errorf("%+v, %v, %d bytes told; want %+v", c, err, progress, want)
+			if assert.NoError(t, "convert", err) {
+				assert.Equal(t, "conversion", c, want)
+				assert.Equal(t, "bytes of progress", progress, 2*want.Bytes) // written, and read again
 			}
 			if kind := checkConverted(t, dir, m); kind != to {
 				t.Errorf("it is %s", kind)
@@ -132,11 +135,17 @@ func TestConvertCutShort(t *testing.T) {
 				again := copyDir(t, dir)
 				before, _ := filepath.Glob(again + "/*")
 				dry, err := convert(again, to, true)
-				if after, _ := filepath.Glob(again + "/*"); err != nil || dry.Entries != 669 || !reflect.DeepEqual(before, after) {
-					t.Errorf("dry run after %d steps: %+v, %v; %v became %v", len(kinds), dry, err, before, after)
+				after, _ := filepath.Glob(again + "/*")
+				what := fmt.Sprintf("dry run after %d steps", len(kinds))
+				if assert.NoError(t, what, err) {
+					assert.Equal(t, what+": entries", dry.Entries, 669)
+					assert.DeepEqual(t, what+": files", after, before)
 				}
-				if done, err := convert(again, to, false); err != nil || !done.Done || done.Entries != 669 {
-					t.Errorf("again after %d steps: %+v, %v", len(kinds), done, err)
+				done, err := convert(again, to, false)
+				what = fmt.Sprintf("again after %d steps", len(kinds))
+				if assert.NoError(t, what, err) {
+					assert.Equal(t, what+": done", done.Done, true)
+					assert.Equal(t, what+": entries", done.Entries, 669)
 				}
 				if kind := checkConverted(t, again, m); kind != to {
 					t.Errorf("again after %d steps: it is %s", len(kinds), kind)
@@ -198,9 +207,11 @@ func TestConvertLeap(t *testing.T) {
 		t.Fatal(err)
 	}
 	c, err := convert(dir, WAL, false)
-	if err != nil || c.FirstIndex != leap || c.LastIndex != leap+1 || c.Entries != 2 || !c.Done {
-		t.Fatalf("%+v, %v", c, err)
-	}
+	assert.Must(t, err)
+	assert.MustEqual(t, "first index", c.FirstIndex, leap)
+	assert.MustEqual(t, "last index", c.LastIndex, leap+1)
+	assert.MustEqual(t, "entries", c.Entries, 2)
+	assert.MustEqual(t, "done", c.Done, true)
 	m := &storeModel{entries: map[uint64]*raft.Log{leap: walEntry(leap), leap + 1: walEntry(leap + 1)}}
 	if store, err = openStore(dir, Auto); err != nil {
 		t.Fatal(err)

@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"golang.org/x/sys/unix"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestStoreHangAmongOthers: a call that hangs is noticed, at most a slice late, while others come and go.
@@ -150,12 +152,14 @@ func TestWriteWithoutSpace(t *testing.T) {
 				}
 			}}
 			err := call(g.Watch(store, store))
-			if store.calls != c.calls || rooms != c.calls-1 || (err != nil) != c.fatal {
-				t.Errorf("%s, %s: %d calls, %d times room made, %v", c.name, name, store.calls, rooms, err)
-			}
+			what := c.name + ", " + name
+			assert.Equal(t, what+": calls of the store", store.calls, c.calls)
+			assert.Equal(t, what+": calls of FreeSpace", rooms, c.calls-1)
 			if c.fatal {
+				assert.NotEqual(t, what+": error", err, nil)
 				f.only(t, "unknown")
 			} else {
+				assert.NoError(t, what, err)
 				f.none(t)
 			}
 		}

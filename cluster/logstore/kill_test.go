@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -118,8 +119,9 @@ func checkKilled(t *testing.T, kind, dir string, least uint64) {
 		t.Fatal(err)
 	}
 	last, err := logs.LastIndex()
-	if err != nil || last < least || last > least+3+2 {
-		t.Fatalf("entry %d was acknowledged, %d is the last: %v", least, last, err)
+	assert.Must(t, err)
+	if most := least + 3 + 2; last < least || last > most {
+		t.Fatalf("last index = %d, want from the acknowledged %d to %d", last, least, most)
 	}
 	for index := first; index <= last; index++ {
 		var got raft.Log

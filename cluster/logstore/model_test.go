@@ -59,8 +59,11 @@ func (m *storeModel) check(t rapid.TB, logs raft.LogStore, stable raft.StableSto
 	first, last := m.bounds()
 	gotFirst, err := logs.FirstIndex()
 	gotLast, err2 := logs.LastIndex()
-	if err != nil || err2 != nil || gotFirst != first || gotLast != last {
-		t.Fatalf("from %d to %d, want %d to %d: %v %v", gotFirst, gotLast, first, last, err, err2)
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatalf("read the first and last index: %v", err)
+	}
+	if gotFirst != first || gotLast != last {
+		t.Fatalf("from %d to %d, want %d to %d", gotFirst, gotLast, first, last)
 	}
 	for index := first; index <= last && first > 0; index++ {
 		var got raft.Log
@@ -69,8 +72,14 @@ func (m *storeModel) check(t rapid.TB, logs raft.LogStore, stable raft.StableSto
 		if want == nil && errors.Is(err, raft.ErrLogNotFound) {
 			continue
 		}
-		if err != nil || want == nil || !sameEntry(want, &got) {
-			t.Fatalf("entry %d is %+v, %v; want %+v", index, got, err, want)
+		if err != nil {
+			t.Fatalf("entry %d: %v; want %+v", index, err, want)
+		}
+		if want == nil {
+			t.Fatalf("entry %d is %+v, want none", index, got)
+		}
+		if !sameEntry(want, &got) {
+			t.Fatalf("entry %d is %+v, want %+v", index, got, want)
 		}
 	}
 	for _, beyond := range []uint64{first - 1, last + 1} {

@@ -460,8 +460,10 @@ func tornWrite(t *testing.T, rng *rand.Rand, before, after string, acknowledged,
 		return
 	}
 	logs := guardedBy(t, store)
-	if got, err := logs.LastIndex(); err != nil || got != acknowledged && got != last {
-		t.Errorf("%d was acknowledged, %d was being written, %d is there: %v", acknowledged, last, got, err)
+	if got, err := logs.LastIndex(); err != nil {
+		t.Errorf("last index after a torn write of entries %d to %d: %v", acknowledged+1, last, err)
+	} else if got != acknowledged && got != last {
+		t.Errorf("%d was acknowledged, %d was being written, %d is there", acknowledged, last, got)
 	} else if err := logs.StoreLogs([]*raft.Log{walEntry(got + 1)}); err != nil {
 		t.Errorf("it does not go on: %v", err)
 	} else if err := store.Close(); err != nil {

@@ -2,10 +2,13 @@ package logstore
 
 import (
 	"errors"
+	"fmt"
 	"runtime"
 	"testing"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // The test measures the heap of the process, so it runs alone.
@@ -46,8 +49,10 @@ func TestSealedSegmentsLeaveTheHeap(t *testing.T) {
 		}
 		for index := uint64(1); index <= last; index++ {
 			var got raft.Log
-			if err := store.GetLog(index, &got); err != nil || got.Index != index || len(got.Data) != entryBytes {
-				t.Errorf("%s: entry %d is %d: %v", cause, index, got.Index, err)
+			what := fmt.Sprintf("%s: entry %d", cause, index)
+			if assert.NoError(t, what, store.GetLog(index, &got)) {
+				assert.Equal(t, what+": index", got.Index, index)
+				assert.Equal(t, what+": bytes", len(got.Data), entryBytes)
 			}
 		}
 		if err := errors.Join(err, store.Close()); err != nil {
