@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestProblemTypes follows the type of each problem to its line, at a server that runs.
@@ -31,9 +32,13 @@ func TestProblemTypes(t *testing.T) {
 		}
 		page, err := io.ReadAll(resp.Body)
 		resp.Body.Close()
-		if _, anchor, _ := strings.Cut(link, "#"); err != nil || resp.StatusCode != 200 || anchor != k.Code ||
-			!bytes.Contains(page, []byte(`<tr id="`+anchor+`">`)) {
-			t.Errorf("%s has no line at %s, which responds with %d %v", k.Code, link, resp.StatusCode, err)
+		_, anchor, _ := strings.Cut(link, "#")
+		assert.Equal(t, link+": anchor", anchor, k.Code)
+		if !assert.NoError(t, "reading "+link, err) || !assert.Equal(t, link+": status", resp.StatusCode, 200) {
+			continue
+		}
+		if !bytes.Contains(page, []byte(`<tr id="`+anchor+`">`)) {
+			t.Errorf("%s has no line at %s", k.Code, link)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func claimExample(name string, status int, summary, body string) apidoc.Example {
@@ -32,8 +33,10 @@ func makeExamples(t *testing.T) (made []apidoc.Example) {
 		}
 		w := apitest.Call(t, s, e.Method, e.Path, e.Body, headers...)
 		e.Response = w.Body.String()
-		if w.Code != e.Status || w.Code != http.StatusOK && !strings.Contains(e.Response, `"code":"`+e.Name+`"`) {
-			t.Errorf("the example %s has the response %d %s", e.Name, w.Code, e.Response)
+		what := "the example " + e.Name
+		apitest.CheckStatus(t, what, w, e.Status)
+		if w.Code != http.StatusOK {
+			assert.Contains(t, what+": body", e.Response, `"code":"`+e.Name+`"`)
 		}
 		made = append(made, e)
 		return e.Response

@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func init() {
@@ -87,9 +88,13 @@ func describe(t *testing.T) apidoc.Generated {
 func TestOpenAPIIsServed(t *testing.T) {
 	t.Parallel()
 	w := apitest.Call(t, apitest.NewServer(t, nil, nil), "GET", "/openapi.json", "")
-	if file, err := os.ReadFile("openapi.json"); err != nil || w.Code != 200 || !bytes.Equal(w.Body.Bytes(), file) || w.Header().Get("Cache-Control") != "public, max-age=3600" {
-		t.Errorf("%d %v, %d bytes", w.Code, w.Header(), w.Body.Len())
+	file, err := os.ReadFile("openapi.json")
+	assert.Must(t, err)
+	assert.Equal(t, "status", w.Code, 200)
+	if !bytes.Equal(w.Body.Bytes(), file) {
+		t.Errorf("the body (%d bytes) differs from openapi.json (%d bytes)", w.Body.Len(), len(file))
 	}
+	assert.Equal(t, "Cache-Control", w.Header().Get("Cache-Control"), "public, max-age=3600")
 }
 
 // describedLimit is the size of a route's largest body at the newest feature level.

@@ -17,6 +17,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestErrorTable(t *testing.T) {
@@ -27,12 +28,20 @@ func TestErrorTable(t *testing.T) {
 			t.Errorf("code %q is malformed or listed twice", k.Code)
 		}
 		seen[k.Code] = true
-		if k.Title == "" || strings.HasSuffix(k.Title, ".") || http.StatusText(k.Status) == "" || k.Retry == 0 {
-			t.Errorf("%s: incomplete: %+v", k.Code, k)
+		assert.NotEqual(t, k.Code+": Title", k.Title, "")
+		if strings.HasSuffix(k.Title, ".") {
+			t.Errorf("%s: Title = %q, want no period at its end", k.Code, k.Title)
 		}
+		if http.StatusText(k.Status) == "" {
+			t.Errorf("%s: Status = %d, want a known HTTP status", k.Code, k.Status)
+		}
+		assert.NotEqual(t, k.Code+": Retry", k.Retry, 0)
 		mustWait := k.Status == 429 || k.Status == 503 || k.Status == 507
-		if mustWait && k.RetryAfter == 0 || k.Retry == problem.RetryNever && k.RetryAfter != 0 {
-			t.Errorf("%s: retry class %d with a pause of %s", k.Code, k.Retry, k.RetryAfter)
+		if mustWait {
+			assert.NotEqual(t, k.Code+": RetryAfter", k.RetryAfter, 0)
+		}
+		if k.Retry == problem.RetryNever {
+			assert.Equal(t, k.Code+": RetryAfter with RetryNever", k.RetryAfter, 0)
 		}
 	}
 	for _, code := range strings.Fields(`invalid_json missing_field invalid_field unknown_field unsupported_media_type invalid_api_key
@@ -59,10 +68,13 @@ func TestEveryProblemIsAProblemDocument(t *testing.T) {
 		if err := json.Unmarshal(b, &doc); err != nil {
 			t.Fatalf("%s: %v in %s", k.Code, err, b)
 		}
-		if doc.Type != "/docs/errors#"+k.Code || doc.Title != k.Title || doc.Status != k.Status || doc.Code != k.Code ||
-			doc.RequestID != "id" || doc.Detail != "line\nfeed \"quoted\"" || doc.RetryAfterMs != k.RetryAfter.Milliseconds() {
-			t.Errorf("%s: %s", k.Code, b)
-		}
+		assert.Equal(t, k.Code+": Type", doc.Type, "/docs/errors#"+k.Code)
+		assert.Equal(t, k.Code+": Title", doc.Title, k.Title)
+		assert.Equal(t, k.Code+": Status", doc.Status, k.Status)
+		assert.Equal(t, k.Code+": Code", doc.Code, k.Code)
+		assert.Equal(t, k.Code+": RequestID", doc.RequestID, "id")
+		assert.Equal(t, k.Code+": Detail", doc.Detail, "line\nfeed \"quoted\"")
+		assert.Equal(t, k.Code+": RetryAfterMs", doc.RetryAfterMs, k.RetryAfter.Milliseconds())
 		h := http.Header{}
 		p.SetHeaders(h, time.Now())
 		if (h.Get("Retry-After") != "") != (doc.RetryAfterMs > 0) {
@@ -159,7 +171,9 @@ func TestPauseFitsATimer(t *testing.T) {
 	h := http.Header{}
 	p.SetHeaders(h, now)
 	seconds, err := strconv.ParseInt(h.Get("Retry-After"), 10, 64)
-	if document.RetryAfterMs != 86_400_000 || seconds*1_000 > math.MaxInt32 || err != nil || seconds < 24*24*3600 {
-		t.Errorf("retryAfterMs %d, Retry-After %d, %v", document.RetryAfterMs, seconds, err)
+	assert.Equal(t, "retryAfterMs", document.RetryAfterMs, 86_400_000)
+	if assert.NoError(t, "parsing Retry-After", err) {
+		assert.AtMost(t, "Retry-After in milliseconds", seconds*1_000, math.MaxInt32)
+		assert.AtLeast(t, "Retry-After", seconds, 24*24*3600)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestEveryRoute walks the table: a route without a role, a label or a limit that fits its method is a mistake.
@@ -31,11 +32,13 @@ func TestEveryRoute(t *testing.T) {
 		if known := rt.Scope&fsm.AllScopes == rt.Scope && rt.Scope != 0; known != (rt.Role == pipeline.RoleTenant && !filters) {
 			t.Errorf("%s asks for the scope %q as %s", name, rt.Scope, rt.Role)
 		}
-		if takesBody := rt.Method == "POST" || rt.Method == "PUT" || rt.Method == "PATCH"; takesBody && rt.Limit <= 0 && !rt.Stream {
-			t.Errorf("%s has no body limit", name)
+		takesBody := rt.Method == "POST" || rt.Method == "PUT" || rt.Method == "PATCH"
+		if takesBody && !rt.Stream {
+			assert.Greater(t, name+": body limit", rt.Limit, 0)
 		}
-		if rt.Ingress != strings.HasSuffix(rt.Path, "/webhooks/:provider") || rt.Role == pipeline.RoleProvider && !rt.Ingress {
-			t.Errorf("%s: ingress is %v", name, rt.Ingress)
+		assert.Equal(t, name+": Ingress", rt.Ingress, strings.HasSuffix(rt.Path, "/webhooks/:provider"))
+		if rt.Role == pipeline.RoleProvider {
+			assert.Equal(t, name+": Ingress of a provider's route", rt.Ingress, true)
 		}
 		if rt.Method == "GET" && rt.Limit != 0 {
 			t.Errorf("%s reads a body", name)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/internal/apidoc"
 	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -202,9 +203,14 @@ func (s *sampleServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	credentials := map[string]string{apidoc.Tenant: "Bearer ck_sample", apidoc.Client: "Bearer ck_sample", apidoc.Admin: "Bearer admin_sample"}[want.Role]
 	name, value, _ := strings.Cut(want.Header, ": ")
-	if r.Method != want.Method || r.URL.Path != target.Path || !reflect.DeepEqual(r.URL.Query(), target.Query()) ||
-		r.Header.Get("Authorization") != credentials || r.Header.Get(name) != value || !hasBody(want.Example, body) {
-		s.t.Errorf("got %s %s %v %s, want %s %s %s", r.Method, r.URL, r.Header, body, want.Method, want.Path, want.Body)
+	what := want.Method + " " + want.Path
+	assert.Equal(s.t, what+": method", r.Method, want.Method)
+	assert.Equal(s.t, what+": path", r.URL.Path, target.Path)
+	assert.DeepEqual(s.t, what+": query", r.URL.Query(), target.Query())
+	assert.Equal(s.t, what+": Authorization", r.Header.Get("Authorization"), credentials)
+	assert.Equal(s.t, what+": header "+name, r.Header.Get(name), value)
+	if !hasBody(want.Example, body) {
+		s.t.Errorf("%s: body = %s, want %s", what, body, want.Body)
 	}
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(want.Status)

@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // wantTyped sends a request whose spelling the schemas do not describe. The response must have the status and the text.
@@ -127,9 +128,10 @@ func TestSecretsAsTheyArePasted(t *testing.T) {
 		body, _ := json.Marshal(types.NewSource{Provider: "Stripe", Name: name, Secrets: []string{pasted}})
 		wantTyped(t, g.Server, g.Key, "POST", "/v1/sources", string(body), 201, `"hint":"`+apitest.Secret[len(apitest.Secret)-4:]+`"`)
 		stored := g.AddSource(t, fsm.Source{Provider: "stripe", Name: "old-" + strconv.Itoa(i)}, pasted)
-		if a, b, c := post(name, apitest.Secret), post(stored.Name, apitest.Secret), post(stored.Name, pasted); a != 200 || b != 200 || c != 200 {
-			t.Errorf("%q: %d for a new source, %d for a stored one, %d if it is signed as pasted", pasted, a, b, c)
-		}
+		what := strconv.Quote(pasted)
+		assert.Equal(t, what+": status for a new source", post(name, apitest.Secret), 200)
+		assert.Equal(t, what+": status for a stored source", post(stored.Name, apitest.Secret), 200)
+		assert.Equal(t, what+": status if signed as pasted", post(stored.Name, pasted), 200)
 	}
 	g.AddSource(t, fsm.Source{Provider: "stripe", Name: "blank"}, `""`, " ")
 	if post("blank", "") == 200 {

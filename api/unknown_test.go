@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestUnknownNames(t *testing.T) {
@@ -79,9 +80,11 @@ func TestEveryRouteIgnoresUnknownNames(t *testing.T) {
 		}
 		path := strings.NewReplacer(":tenant", fakenode.Tenant, ":plan", "gold").Replace(rt.Path)
 		w := apitest.CallWithUnknown(t, s, rt.Method, path+"?later=1", "", auth)
-		if w.Code < 300 && w.Header().Get(codec.IgnoredHeader) != `"?later"` || strings.Contains(w.Body.String(), problem.UnknownField.Code) {
-			t.Errorf("%s %s: %v %s", rt.Method, rt.Path, w.Header(), w.Body)
+		what := rt.Method + " " + rt.Path
+		if w.Code < 300 {
+			assert.Equal(t, what+": ignored parameters", w.Header().Get(codec.IgnoredHeader), `"?later"`)
 		}
+		assert.Lacks(t, what+": body", w.Body.String(), problem.UnknownField.Code)
 		for _, name := range rt.Query {
 			doc := apitest.WantProblem(t, apitest.Call(t, s, rt.Method, path+"?"+name+"=%00", "", auth), problem.InvalidField)
 			if !strings.Contains(doc, `"detail":"`+name+" ") {
@@ -92,10 +95,14 @@ func TestEveryRouteIgnoresUnknownNames(t *testing.T) {
 			continue
 		}
 		w = apitest.CallWithUnknown(t, s, rt.Method, path, `{"zzzzzz":1,"body":1}`, auth)
-		if refused := strings.Contains(w.Body.String(), problem.UnknownField.Code); refused != (strings.HasSuffix(path, "/replays") || strings.HasSuffix(path, "/ignores") || strings.HasSuffix(path, "/erasures") ||
-			strings.HasSuffix(path, "/deletions")) ||
-			w.Code < 300 && !strings.HasPrefix(w.Header().Get(codec.IgnoredHeader), `"zzzzzz"`) {
-			t.Errorf("%s %s: %v %s", rt.Method, rt.Path, w.Header(), w.Body)
+		switch path[strings.LastIndex(path, "/"):] {
+		case "/replays", "/ignores", "/erasures", "/deletions":
+			assert.Contains(t, what+": body", w.Body.String(), problem.UnknownField.Code)
+		default:
+			assert.Lacks(t, what+": body", w.Body.String(), problem.UnknownField.Code)
+		}
+		if w.Code < 300 {
+			assert.HasPrefix(t, what+": ignored fields", w.Header().Get(codec.IgnoredHeader), `"zzzzzz"`)
 		}
 	}
 }
