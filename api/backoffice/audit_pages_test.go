@@ -9,6 +9,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // alteredAudit is a node whose second audit entry names another actor.
@@ -60,9 +61,11 @@ func TestAuditPage(t *testing.T) {
 	b.Want(b.Send("GET", path+"?before=7", nil), 200, "Created plan <b>gold</b>", "Suspended tenant")
 	w = b.Send("GET", path+".csv", nil)
 	lines, err := csv.NewReader(w.Body).ReadAll()
-	if err != nil || len(lines) != 1_106 || lines[1][0] != "1105" || lines[1_105][0] != "1" || w.Header().Get("Content-Type") != "text/csv; charset=utf-8" {
-		t.Errorf("%d lines, %v, %v", len(lines), err, w.Header())
+	if assert.NoError(t, "reading the CSV", err) && assert.Equal(t, "lines", len(lines), 1_106) {
+		assert.Equal(t, "first entry", lines[1][0], "1105")
+		assert.Equal(t, "last entry", lines[1_105][0], "1")
 	}
+	assert.Equal(t, "Content-Type", w.Header().Get("Content-Type"), "text/csv; charset=utf-8")
 	if w := b.Send("GET", path+".csv?tenant=other", nil); !strings.Contains(w.Body.String(), fmt.Sprintf("%s,%s", "tenant.create", "ten_2")) {
 		t.Errorf("%s", w.Body)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const clusterPage = "/backoffice/cluster"
@@ -61,9 +62,9 @@ func TestClusterActions(t *testing.T) {
 		{"/remove/n3", "name", "n3", "remove n3 false"},
 	} {
 		w := b.Send("POST", clusterPage+c.path, url.Values{c.field: {c.value}})
-		if w.Code != http.StatusSeeOther || w.Header().Get("Location") != clusterPage || len(n.Changes) != 1 || n.Changes[0] != c.change {
-			t.Errorf("%s: %d %s, changed %q", c.path, w.Code, w.Body, n.Changes)
-		}
+		apitest.CheckStatus(t, c.path, w, http.StatusSeeOther)
+		assert.Equal(t, c.path+": Location", w.Header().Get("Location"), clusterPage)
+		assert.SliceEqual(t, c.path+": changes", n.Changes, []string{c.change})
 		n.Changes = nil
 	}
 	b.Want(b.Send("POST", clusterPage+"/promote", url.Values{"node": {"n3"}}, "Sec-Fetch-Site: cross-site"), 403)

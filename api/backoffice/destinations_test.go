@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestSourceIsAsBadAsItsWorstDestination: the list and the badge of the navigation show this state.
@@ -28,8 +29,9 @@ func TestSourceIsAsBadAsItsWorstDestination(t *testing.T) {
 	} {
 		s := c.destinations[0].AsSource()
 		s.Destinations = c.destinations
-		if row := v.sourceRow(s, sparkHeight); row.State.Class != c.class || row.Says != c.says || row.Note != c.note {
-			t.Errorf("got %s, %q, %q; want %s, %q, %q", row.State.Class, row.Says, row.Note, c.class, c.says, c.note)
-		}
+		row := v.sourceRow(s, sparkHeight)
+		assert.Equal(t, c.says+": class", row.State.Class, c.class)
+		assert.Equal(t, c.says+": text", row.Says, c.says)
+		assert.Equal(t, c.says+": note", row.Note, c.note)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestEventPages(t *testing.T) {
@@ -147,9 +148,13 @@ func TestFindEvents(t *testing.T) {
 	} {
 		w := apitest.Call(t, n.Server, "GET", "/v1/events?id="+query, "", apitest.AsTenant(n.Key))
 		found := strings.Count(w.Body.String(), `"eventId"`)
-		if w.Code != 200 || want == nil && found != 0 || want != nil && (found != 1 || !strings.Contains(w.Body.String(), want.ID.String())) {
-			t.Errorf("%s: %d %s", query, w.Code, w.Body)
+		apitest.CheckStatus(t, query, w, 200)
+		if want == nil {
+			assert.Equal(t, query+": events", found, 0)
+			continue
 		}
+		assert.Equal(t, query+": events", found, 1)
+		assert.Contains(t, query+": body", w.Body.String(), want.ID.String())
 	}
 	b := apitest.SignedIn(t, n.Server, n.Key)
 	b.Want(b.Send("GET", "/backoffice/t/demo/events?id=evt_9", nil), 200, slashed.ID.String(), `value="evt_9"`)
@@ -164,9 +169,8 @@ func TestEventHistogram(t *testing.T) {
 	const want = `"histogram":{"from":"2026-11-20T12:00:00.000Z","bucketSeconds":2,"buckets":[` +
 		`{"queued":0,"processed":1,"delivery_failed":0,"held":0,"ignored":0},{"queued":1,"processed":0,"delivery_failed":1,"held":0,"ignored":0},` +
 		`{"queued":0,"processed":0,"delivery_failed":0,"held":1,"ignored":1}]}`
-	if w.Code != 200 || !strings.Contains(w.Body.String(), want) || !strings.Contains(w.Body.String(), `"cached":2`) {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	apitest.CheckStatus(t, "GET /v1/events", w, 200)
+	assert.Contains(t, "body", w.Body.String(), want, `"cached":2`)
 	for _, query := range []string{"buckets=3", "buckets=101&from=2026-11-20", "buckets=3&from=2026-11-20&counts=false"} {
 		apitest.WantProblem(t, apitest.Call(t, n.Server, "GET", "/v1/events?"+query, "", apitest.AsTenant(n.Key)), problem.InvalidField)
 	}

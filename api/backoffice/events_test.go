@@ -3,11 +3,13 @@ package backoffice
 import (
 	"bytes"
 	"encoding/json"
+	"fmt"
 	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -65,9 +67,10 @@ func TestAskReplay(t *testing.T) {
 		{types.ReplayedEvents{Matched: 10_000, More: true, PassedOver: 2}, "Replay all these failed events?", "Skipped: 2 events", "Replay all these events"},
 	} {
 		title, text, verb := askReplay(&c.found, "failed", "stripe")
-		if !strings.HasPrefix(title, c.title) || !strings.Contains(text, c.text) || verb != c.verb {
-			t.Errorf("%+v: %q, %q, %q", c.found, title, text, verb)
-		}
+		what := fmt.Sprintf("%+v", c.found)
+		assert.HasPrefix(t, what+": title", title, c.title)
+		assert.Contains(t, what+": text", text, c.text)
+		assert.Equal(t, what+": verb", verb, c.verb)
 	}
 }
 

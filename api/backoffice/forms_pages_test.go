@@ -61,8 +61,11 @@ func TestIncompleteFormsChangeNothing(t *testing.T) {
 	} {
 		for _, form := range append(forms, "") {
 			values, _ := url.ParseQuery(form)
-			if w := b.Send("POST", "/backoffice"+path, values); w.Code != 400 || !strings.Contains(w.Body.String(), "Nothing was changed") && !strings.Contains(w.Body.String(), `role="alert"`) {
-				t.Errorf("%s with %q: %d %s", path, form, w.Code, w.Body)
+			what := fmt.Sprintf("%s with %q", path, form)
+			w := b.Send("POST", "/backoffice"+path, values)
+			apitest.CheckStatus(t, what, w, 400)
+			if page := w.Body.String(); !strings.Contains(page, "Nothing was changed") && !strings.Contains(page, `role="alert"`) {
+				t.Errorf("%s: page = %s, want a refusal or an alert", what, page)
 			}
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -38,8 +39,9 @@ func TestPagesLeadSomewhere(t *testing.T) {
 			} else if w.Code != http.StatusOK {
 				t.Errorf("GET %s: %d %s", path, w.Code, w.Body)
 			}
-			if strings.Contains(w.Body.String(), secret) || b.Cookie != "" && strings.Contains(w.Body.String(), strings.SplitN(b.Cookie, "=", 2)[1]) {
-				t.Errorf("%s shows a secret", path)
+			assert.Lacks(t, path+": page", w.Body.String(), secret)
+			if b.Cookie != "" {
+				assert.Lacks(t, path+": page", w.Body.String(), strings.SplitN(b.Cookie, "=", 2)[1])
 			}
 			for _, m := range addressesOn.FindAllStringSubmatch(w.Body.String(), -1) {
 				address := strings.ReplaceAll(m[2], "&amp;", "&")
@@ -70,11 +72,13 @@ func TestFirstVisit(t *testing.T) {
 	page := b.Send("GET", "/backoffice/t/demo", nil)
 	b.Want(page, 200)
 	h := page.Header()
-	if h.Get("Cache-Control") != "no-store" || h.Get("X-Content-Type-Options") != "nosniff" || h.Get("X-Frame-Options") != "DENY" ||
-		!strings.HasPrefix(h.Get("Content-Security-Policy"), "default-src 'none'; script-src 'self'; style-src 'self';") ||
-		strings.Contains(h.Get("Content-Security-Policy"), "unsafe") || h.Get("Referrer-Policy") != "same-origin" {
-		t.Errorf("headers %v", h)
-	}
+	assert.Equal(t, "Cache-Control", h.Get("Cache-Control"), "no-store")
+	assert.Equal(t, "X-Content-Type-Options", h.Get("X-Content-Type-Options"), "nosniff")
+	assert.Equal(t, "X-Frame-Options", h.Get("X-Frame-Options"), "DENY")
+	policy := h.Get("Content-Security-Policy")
+	assert.HasPrefix(t, "Content-Security-Policy", policy, "default-src 'none'; script-src 'self'; style-src 'self';")
+	assert.Lacks(t, "Content-Security-Policy", policy, "unsafe")
+	assert.Equal(t, "Referrer-Policy", h.Get("Referrer-Policy"), "same-origin")
 	if found := regexp.MustCompile(` style="| on[a-z]+="|<script>|<style|hx-on|https?://[^n]`).FindString(page.Body.String()); found != "" {
 		t.Errorf("the page has %q, which its policy forbids", found)
 	}
@@ -89,9 +93,9 @@ func TestFirstVisit(t *testing.T) {
 		}
 		files[path] = true
 		w := b.Send("GET", path, nil, "Accept-Encoding: gzip")
-		if w.Code != 200 || w.Header().Get("Cache-Control") != "public, max-age=31536000, immutable" || w.Header().Get("Content-Encoding") != "gzip" {
-			t.Errorf("%s: %d %v", path, w.Code, w.Header())
-		}
+		assert.Equal(t, path+": status", w.Code, 200)
+		assert.Equal(t, path+": Cache-Control", w.Header().Get("Cache-Control"), "public, max-age=31536000, immutable")
+		assert.Equal(t, path+": Content-Encoding", w.Header().Get("Content-Encoding"), "gzip")
 		size += w.Body.Len()
 	}
 	if len(files) != 4 || size > 45_000 {
@@ -107,9 +111,9 @@ func TestPolls(t *testing.T) {
 	b := apitest.SignedIn(t, apitest.NewServer(t, n, nil), key)
 	first := b.Send("GET", "/backoffice/t/demo", nil, "Syllecta-Poll: 1")
 	b.Want(first, 200, `<main id="main" hx-get="/backoffice/t/demo" hx-trigger="every 1s"`)
-	if strings.Contains(first.Body.String(), "<html") || first.Header().Get("Set-Cookie") != "" || first.Header().Get("ETag") == "" {
-		t.Errorf("got %v %s", first.Header(), first.Body)
-	}
+	assert.Lacks(t, "body", first.Body.String(), "<html")
+	assert.Equal(t, "Set-Cookie", first.Header().Get("Set-Cookie"), "")
+	assert.NotEqual(t, "ETag", first.Header().Get("ETag"), "")
 	again := b.Send("GET", "/backoffice/t/demo", nil, "Syllecta-Poll: 1", "If-None-Match: "+first.Header().Get("ETag"))
 	if again.Code != http.StatusNotModified || again.Body.Len() != 0 {
 		t.Errorf("got %d %s", again.Code, again.Body)

@@ -1,12 +1,13 @@
 package backoffice
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestLimitsTakeWhatFlagsTake(t *testing.T) {
@@ -30,8 +31,12 @@ func TestLimitsTakeWhatFlagsTake(t *testing.T) {
 	} {
 		f := formOfPlan(types.Plan{}, nil).Field(c.field)
 		f.read(c.typed, c.unit)
-		if *f.limit != c.want || !strings.Contains(f.Error, c.fault) || c.fault == "" && f.Error != "" {
-			t.Errorf("%+v: %d, %q", c, *f.limit, f.Error)
+		what := fmt.Sprintf("%s as %q %s", c.field, c.typed, c.unit)
+		assert.Equal(t, what+": limit", *f.limit, c.want)
+		if c.fault == "" {
+			assert.Equal(t, what+": error", f.Error, "")
+		} else {
+			assert.Contains(t, what+": error", f.Error, c.fault)
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestSourcePages(t *testing.T) {
@@ -106,9 +107,9 @@ func TestSourceFormsInPlace(t *testing.T) {
 		{"/src_stripe_default/test", "", 200, "#test", `<div id="test"`},
 	} {
 		w := b.Send("POST", apitest.SourcePages+c.path, url.Values{"secret": {c.secret}, "stay": {"1"}}, "HX-Request: true", "HX-Target: div#refusal")
-		if w.Code != c.status || w.Header().Get("HX-Retarget") != c.target || !strings.HasPrefix(w.Body.String(), c.begins) {
-			t.Errorf("%s: %d %v %s", c.path, w.Code, w.Header(), w.Body)
-		}
+		apitest.CheckStatus(t, c.path, w, c.status)
+		assert.Equal(t, c.path+": HX-Retarget", w.Header().Get("HX-Retarget"), c.target)
+		assert.HasPrefix(t, c.path+": body", w.Body.String(), c.begins)
 	}
 }
 
