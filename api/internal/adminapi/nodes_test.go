@@ -46,10 +46,10 @@ func TestMembers(t *testing.T) {
 		n, _ := fakenode.New(t, "n1")
 		s := apitest.NewServer(t, n, nil)
 		w := apitest.Call(t, s, c.method, c.target, c.body, apitest.AsAdmin)
-		if w.Code != c.status || w.Body.String() != c.answer || !slices.Equal(n.Changes, []string{c.asked}) {
-			t.Errorf("%s %s %s: asked for %q\ngot  %d %s\nwant %d %s", c.method, c.target, c.body, n.Changes,
-				w.Code, w.Body, c.status, c.answer)
-		}
+		what := c.method + " " + c.target + " " + c.body
+		apitest.CheckStatus(t, what, w, c.status)
+		assert.Equal(t, what+": body", w.Body.String(), c.answer)
+		assert.SliceEqual(t, what+": changes", n.Changes, []string{c.asked})
 	}
 }
 
@@ -128,9 +128,12 @@ func TestMembersThroughAFollower(t *testing.T) {
 		}
 		p = apitest.NewPair(t, api.FollowersForward)
 		w := apitest.Call(t, p.FollowerAPI, c.method, c.target, c.body, apitest.AsAdmin)
-		if w.Code/100 != 2 || len(p.Leader.Changes) != 1 || len(p.Follower.Changes) != 0 {
-			t.Errorf("%s %s, forwarded: %d %s", c.method, c.target, w.Code, w.Body)
+		what := c.method + " " + c.target + ", forwarded"
+		if w.Code/100 != 2 {
+			t.Errorf("%s: status = %d, want 2xx; body: %s", what, w.Code, w.Body)
 		}
+		assert.Equal(t, what+": the leader's changes", len(p.Leader.Changes), 1)
+		assert.Equal(t, what+": the follower's changes", len(p.Follower.Changes), 0)
 	}
 }
 

@@ -16,14 +16,16 @@ import (
 	"github.com/syllecta/syllecta/api/internal/setup"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestPlanSetupHasAllLimits(t *testing.T) {
 	t.Parallel()
 	for _, limit := range reflect.VisibleFields(reflect.TypeFor[types.Plan]()) {
 		f, ok := reflect.TypeFor[types.PlanSetup]().FieldByName(limit.Name)
-		if !ok || f.Tag.Get("maximum") != limit.Tag.Get("maximum") || f.Tag.Get("enum") != limit.Tag.Get("enum") {
-			t.Errorf("PlanSetup does not have %s as Plan has it", limit.Name)
+		if assert.Equal(t, limit.Name+": is in PlanSetup", ok, true) {
+			assert.Equal(t, limit.Name+": maximum", f.Tag.Get("maximum"), limit.Tag.Get("maximum"))
+			assert.Equal(t, limit.Name+": enum", f.Tag.Get("enum"), limit.Tag.Get("enum"))
 		}
 	}
 }
@@ -86,7 +88,8 @@ func TestSetUp(t *testing.T) {
 			if changes && round == 2 {
 				want = "none"
 			}
-			if got != want && (w.Code == 200 || changes || !strings.Contains(w.Body.String(), want)) {
+			refusedAsWanted := w.Code != 200 && !changes && strings.Contains(w.Body.String(), want)
+			if got != want && !refusedAsWanted {
 				t.Errorf("%s, round %d: got %s, want %s", c.body, round, w.Body, want)
 			}
 			if proposed := len(n.Proposed()) > before; proposed != (changes && round == 1) {

@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestSaveSnapshot(t *testing.T) {
@@ -213,17 +214,25 @@ func TestSnapshotDeadlines(t *testing.T) {
 		s.ServeHTTP(w, r)
 		return w
 	}
-	bounded := func(at time.Time) bool { return !at.IsZero() && time.Until(at) <= 30*time.Second }
+	wantBounded := func(what string, at time.Time) {
+		t.Helper()
+		if at.IsZero() || time.Until(at) > 30*time.Second {
+			t.Errorf("%s = %v, want one within 30s", what, at)
+		}
+	}
 	saved := run("GET", "")
-	if len(saved.writes) != len(n.BackupParts) || !bounded(saved.writes[0]) || !bounded(saved.writes[2]) {
-		t.Errorf("while saving: %v", saved.writes)
+	if assert.Equal(t, "write deadlines while saving", len(saved.writes), len(n.BackupParts)) {
+		wantBounded("first write deadline while saving", saved.writes[0])
+		wantBounded("third write deadline while saving", saved.writes[2])
 	}
 	restored := run("POST", "backup")
 	last := len(restored.reads) - 1
-	if last < 1 || !bounded(restored.reads[0]) || !restored.reads[last].IsZero() {
-		t.Errorf("while receiving: %v", restored.reads)
+	if assert.AtLeast(t, "read deadlines while receiving", len(restored.reads), 2) {
+		wantBounded("first read deadline while receiving", restored.reads[0])
+		assert.Equal(t, "last read deadline while receiving", restored.reads[last].UTC(), time.Time{})
 	}
-	if len(restored.writes) != 2 || !restored.writes[0].IsZero() || !bounded(restored.writes[1]) {
-		t.Errorf("before answering: %v", restored.writes)
+	if assert.Equal(t, "write deadlines before answering", len(restored.writes), 2) {
+		assert.Equal(t, "first write deadline before answering", restored.writes[0].UTC(), time.Time{})
+		wantBounded("second write deadline before answering", restored.writes[1])
 	}
 }

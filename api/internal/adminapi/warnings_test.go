@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // newTroubledNode returns a node of three. Its first tenant has all warnings but deliveries_late, which the second has.
@@ -59,9 +60,10 @@ func TestWarningsOfTenants(t *testing.T) {
 	apitest.WantWarnings(t, n.Server, "/v1/admin/tenants/other/warnings", apitest.AsAdmin, warnedLate)
 	apitest.WantWarnings(t, n.Server, "/v1/admin/warnings?nodesOnly=true", apitest.AsAdmin)
 	all := apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, warnedSource, warnedFailed, warnedLate, warnedHeld, warnedLapsed, warnedPlan)
-	if w := all.Warnings[2]; w.Tenant != "other" || w.Count != 1 || w.Action != "syllecta source show stripe/default --tenant other" {
-		t.Errorf("got %+v", w)
-	}
+	late := all.Warnings[2]
+	assert.Equal(t, "Tenant", late.Tenant, "other")
+	assert.Equal(t, "Count", late.Count, 1)
+	assert.Equal(t, "Action", late.Action, "syllecta source show stripe/default --tenant other")
 
 	apitest.Call(t, n.Server, "POST", "/v1/events/"+n.Events["g1"].ID.String()+"/ignore", "", apitest.AsTenant(n.Key))
 	apitest.Call(t, n.Server, "POST", "/v1/record", `{"scope":"s","key":"new"}`, apitest.AsTenant(n.Key))
@@ -98,9 +100,8 @@ func TestWarningsOnPages(t *testing.T) {
 	w := b.Send("GET", overview, nil)
 	b.Want(w, 200, "Needs attention", "<b>stripe / default</b> has delivered nothing for 14 min: the destination responded with status 503", "1 event queued", overview+"/sources/src_s",
 		"<b>3 locks</b> lapsed", "oldest 13 min", "<b>80 %</b>", `Records <span class="count" title="3 need attention">3 lapsed<`)
-	if body := w.Body.String(); strings.Contains(body, "<b>n3") || strings.Contains(body, "nodes healthy") || strings.Contains(body, `class="strip"`) {
-		t.Errorf("a tenant sees nodes, or a warning twice: %s", body)
-	}
+	// A tenant sees no nodes, and no warning twice.
+	assert.Lacks(t, "the tenant's overview", w.Body.String(), "<b>n3", "nodes healthy", `class="strip"`)
 	b.Want(b.Send("GET", overview+"/records", nil, "Syllecta-Poll: main"), 200, `class="strip"`, "has delivered nothing", "3 more need attention")
 	admin := apitest.SignedIn(t, n.Server, fakenode.AdminToken)
 	admin.Want(admin.Send("GET", overview+"/events", nil), 200, `class="strip" href="/backoffice/cluster"`, "<b>n3</b> has been down", "2 of 3 nodes healthy")
