@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestEraseEventsByFilter(t *testing.T) {
@@ -18,10 +19,12 @@ func TestEraseEventsByFilter(t *testing.T) {
 	erase := func(more string, want types.ErasedEvents) string {
 		t.Helper()
 		got := apitest.Ask[types.ErasedEvents](t, g, "POST", "/v1/erasures", `{"destination":"billing","type":"*.paid"`+more+`}`)
-		if got.Matched != want.Matched || got.Undelivered != want.Matched ||
-			got.Erased != want.Erased || got.AlreadyErased != want.AlreadyErased || got.More != want.More {
-			t.Errorf("%s: got %+v, want %+v", more, got, want)
-		}
+		what := "erasure" + more
+		assert.Equal(t, what+": Matched", got.Matched, want.Matched)
+		assert.Equal(t, what+": Undelivered", got.Undelivered, want.Matched)
+		assert.Equal(t, what+": Erased", got.Erased, want.Erased)
+		assert.Equal(t, what+": AlreadyErased", got.AlreadyErased, want.AlreadyErased)
+		assert.Equal(t, what+": More", got.More, want.More)
 		return got.NextCursor
 	}
 	erase(`,"dryRun":true`, types.ErasedEvents{Matched: 3})
@@ -57,9 +60,11 @@ func TestEraseEventsByID(t *testing.T) {
 	if got := apitest.Ask[types.ErasedEvents](t, g, "POST", "/v1/erasures", `{"eventIds":["`+id+`"]}`); got.Matched != 1 || got.Erased != 1 {
 		t.Errorf("%+v", got)
 	}
-	if e := apitest.Ask[types.Event](t, g, "GET", "/v1/events/"+id, ""); !e.Erased || e.Payload != nil || e.Headers != nil || e.Status != "ignored" {
-		t.Errorf("%+v", e)
-	}
+	erased := apitest.Ask[types.Event](t, g, "GET", "/v1/events/"+id, "")
+	assert.Equal(t, "Erased", erased.Erased, true)
+	assert.DeepEqual(t, "Payload", erased.Payload, nil)
+	assert.DeepEqual(t, "Headers", erased.Headers, nil)
+	assert.Equal(t, "Status", erased.Status, "ignored")
 	for _, action := range []string{"/replay", "/forget"} {
 		if doc := apitest.WantProblem(t, apitest.Call(t, g.Server, "POST", "/v1/events/"+id+action, "", apitest.AsTenant(g.Key)), problem.Conflict); !strings.Contains(doc, "was erased") {
 			t.Errorf("%s: %s", action, doc)
@@ -94,9 +99,9 @@ func TestAuditEntriesAreFoundByKey(t *testing.T) {
 	complete("after", key)
 	complete("other", "bob@example.com")
 	found := apitest.Ask[types.AuditPage](t, g, "GET", "/v1/audit?key="+url.QueryEscape(key), "").Entries
-	if len(found) != 2 || found[0].Changes[1].After != key || !strings.HasPrefix(found[1].Changes[1].After, "hmac-sha256:") {
-		t.Fatalf("%+v", found)
-	}
+	assert.MustEqual(t, "audit entries", len(found), 2)
+	assert.Equal(t, "key in the first entry", found[0].Changes[1].After, key)
+	assert.HasPrefix(t, "key in the second entry", found[1].Changes[1].After, "hmac-sha256:")
 	b := apitest.SignedIn(t, g.Server, fakenode.AdminToken)
 	w := b.Send("GET", "/backoffice/audit?key="+url.QueryEscape(key), nil)
 	if b.Want(w, 200, "before / "+key, "after / hmac-sha256:", "audit.csv?key=ada"); strings.Contains(w.Body.String(), "other / ") {

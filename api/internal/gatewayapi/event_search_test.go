@@ -20,6 +20,7 @@ import (
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // newPayloadNode has, from old to new, five events whose payloads are gone or cannot be read, the event "sealed" with the payload
@@ -84,9 +85,14 @@ func TestSearchPayloads(t *testing.T) {
 		}
 	}
 	_, pages := search(t, n, "order-48200", "")
-	if p := pages[0]; len(pages) != 1 || p.Searched != 4 || p.WithoutPayload != 1 || p.Unreadable != 5 || p.Note == "" || !p.Masked ||
-		!p.SearchedBackTo.Equal(time.UnixMilli(n.Events["s1"].ReceivedAtMs)) {
-		t.Errorf("%+v", pages)
+	if assert.Equal(t, "pages", len(pages), 1) {
+		p := pages[0]
+		assert.Equal(t, "Searched", p.Searched, 4)
+		assert.Equal(t, "WithoutPayload", p.WithoutPayload, 1)
+		assert.Equal(t, "Unreadable", p.Unreadable, 5)
+		assert.NotEqual(t, "Note", p.Note, "")
+		assert.Equal(t, "Masked", p.Masked, true)
+		assert.Equal(t, "SearchedBackTo", p.SearchedBackTo.UTC(), time.UnixMilli(n.Events["s1"].ReceivedAtMs).UTC())
 	}
 	if _, pages := search(t, n, "a", "&provider=strip"); !strings.Contains(pages[0].Note, "unknown provider") {
 		t.Errorf("%+v", pages)
@@ -130,8 +136,11 @@ func TestSearchIsPaged(t *testing.T) {
 	}
 	n := newPayloadNode(t, append(payloads, `[`+strings.Repeat(" ", 300<<10)+`]`)...)
 	got, pages := search(t, n, "order-48200", "")
-	if got != "0" || len(pages) != 3 || pages[0].Searched != 1 || pages[1].Searched != 128 || pages[2].Searched != 4 {
-		t.Errorf("found %q in %+v", got, pages)
+	assert.Equal(t, "found events", got, "0")
+	if assert.Equal(t, "pages", len(pages), 3) {
+		assert.Equal(t, "first page: Searched", pages[0].Searched, 1)
+		assert.Equal(t, "second page: Searched", pages[1].Searched, 128)
+		assert.Equal(t, "third page: Searched", pages[2].Searched, 4)
 	}
 	b, on := apitest.SignedIn(t, n.Server, n.Key), regexp.MustCompile(`href="([^"]+)">Load more<`)
 	query := "?q=%3Cb%3Eorder-48200"
@@ -269,9 +278,15 @@ func TestAdminFindsMaskedValues(t *testing.T) {
 	for query, want := range map[string]bool{"": false, "&raw=true": true} {
 		const target = "/v1/admin/tenants/demo/event-search?payloadContains=ann@example.com"
 		got := apitest.Call(t, n.Server, "GET", target+query, "", apitest.AsAdmin).Body.String()
-		if strings.Contains(got, `"id":"0"`) != want || strings.Contains(got, `"masked":true`) == want || strings.Contains(got, "ann@") {
-			t.Errorf("%q: %s", query, got)
+		what := "response to " + target + query
+		if want {
+			assert.Contains(t, what, got, `"id":"0"`)
+			assert.Lacks(t, what, got, `"masked":true`)
+		} else {
+			assert.Lacks(t, what, got, `"id":"0"`)
+			assert.Contains(t, what, got, `"masked":true`)
 		}
+		assert.Lacks(t, what, got, "ann@")
 	}
 	for token, want := range map[string]string{n.Key: "Masked values are not searched.", fakenode.AdminToken: "1 event found"} {
 		b := apitest.SignedIn(t, n.Server, token)

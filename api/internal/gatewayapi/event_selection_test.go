@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -47,9 +48,12 @@ func TestReplayToDestination(t *testing.T) {
 	first := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"toDestination":"late","limit":2}`)
 	rest := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"toDestination":"late","cursor":"`+first.NextCursor+`"}`)
 	again := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"toDestination":"late"}`)
-	if first.Replayed != 2 || !first.More || rest.Replayed != 1 || rest.More || again.Matched != 3 || again.Replayed != 0 {
-		t.Errorf("%+v, then %+v, and again %+v", first, rest, again)
-	}
+	assert.Equal(t, "first.Replayed", first.Replayed, 2)
+	assert.Equal(t, "first.More", first.More, true)
+	assert.Equal(t, "rest.Replayed", rest.Replayed, 1)
+	assert.Equal(t, "rest.More", rest.More, false)
+	assert.Equal(t, "again.Matched", again.Matched, 3)
+	assert.Equal(t, "again.Replayed", again.Replayed, 0)
 	late := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events?destination=late", "").Events
 	if len(late) != 3 {
 		t.Fatalf("%+v", late)
@@ -65,9 +69,10 @@ func TestReplayToDestinationAsksItsFilter(t *testing.T) {
 	g := newLateGateway(t, "invoice.paid", "order.paid")
 	apitest.Ask[types.Destination](t, g, "PATCH", fannedSource+"/destinations/late", `{"filter":{"/id":["evt_1"]}}`)
 	r := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"toDestination":"late"}`)
-	if late := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events?destination=late", "").Events; r.Filtered != 1 || len(late) != 1 || late[0].ID != "evt_1" {
-		t.Errorf("%+v gave the destination %+v", r, late)
-	}
+	assert.Equal(t, "Filtered", r.Filtered, 1)
+	late := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events?destination=late", "").Events
+	assert.MustEqual(t, "the destination's events", len(late), 1)
+	assert.Equal(t, "the destination's event", late[0].ID, "evt_1")
 }
 
 func TestReplayToDestinationStopsAtItsQuota(t *testing.T) {
@@ -76,18 +81,18 @@ func TestReplayToDestinationStopsAtItsQuota(t *testing.T) {
 	g.Node.Apply(fsm.PutPlan{Plan: fsm.Plan{Name: "tight", MaxEvents: 6}})
 	g.Node.Apply(fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "tight"})
 	first := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"toDestination":"late"}`)
-	if first.Replayed != 2 || !first.QuotaFull || !strings.Contains(first.Note, "full backlog") {
-		t.Fatalf("%+v", first)
-	}
+	assert.MustEqual(t, "first.Replayed", first.Replayed, 2)
+	assert.MustEqual(t, "first.QuotaFull", first.QuotaFull, true)
+	assert.Contains(t, "first.Note", first.Note, "full backlog")
 	for _, e := range g.Events() {
 		if e.Destination == "late" {
 			deliver(g, e)
 		}
 	}
 	rest := apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"toDestination":"late","cursor":"`+first.NextCursor+`"}`)
-	if rest.Replayed != 1 || rest.QuotaFull || rest.More {
-		t.Errorf("%+v", rest)
-	}
+	assert.Equal(t, "rest.Replayed", rest.Replayed, 1)
+	assert.Equal(t, "rest.QuotaFull", rest.QuotaFull, false)
+	assert.Equal(t, "rest.More", rest.More, false)
 }
 
 func TestIgnoreEvents(t *testing.T) {
@@ -98,9 +103,13 @@ func TestIgnoreEvents(t *testing.T) {
 	first := apitest.Ask[types.IgnoredEvents](t, g, "POST", "/v1/ignores", filter+`,"limit":2}`)
 	rest := apitest.Ask[types.IgnoredEvents](t, g, "POST", "/v1/ignores", filter+`,"cursor":"`+first.NextCursor+`"}`)
 	again := apitest.Ask[types.IgnoredEvents](t, g, "POST", "/v1/ignores", filter+`}`)
-	if dry.Matched != 3 || dry.Ignored != 0 || first.Ignored != 2 || !first.More || rest.Ignored != 1 || rest.More || again.Matched != 0 {
-		t.Errorf("%+v, %+v, %+v, %+v", dry, first, rest, again)
-	}
+	assert.Equal(t, "dry.Matched", dry.Matched, 3)
+	assert.Equal(t, "dry.Ignored", dry.Ignored, 0)
+	assert.Equal(t, "first.Ignored", first.Ignored, 2)
+	assert.Equal(t, "first.More", first.More, true)
+	assert.Equal(t, "rest.Ignored", rest.Ignored, 1)
+	assert.Equal(t, "rest.More", rest.More, false)
+	assert.Equal(t, "again.Matched", again.Matched, 0)
 	if n := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events", "").Counts["stripe"]; n.Ignored != 3 || n.Queued != 5 {
 		t.Errorf("%+v", n)
 	}

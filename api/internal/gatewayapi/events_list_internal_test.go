@@ -6,16 +6,31 @@ import (
 	"github.com/syllecta/syllecta/api/internal/codec/codectest"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // checkEventQuery checks a query that was accepted.
 func checkEventQuery(t *testing.T, f types.EventFilter, status string, limit, maxLimit int64) {
 	t.Helper()
 	q, err := eventQueryFrom(&f, status)
-	if err == nil && (limit < 0 || limit > maxLimit || q.FromMs < 0 || q.ToMs != 0 && q.ToMs <= q.FromMs ||
-		(status != "") != (q.HasDuplicates || q.Status != 0) || q.HasDuplicates && q.Status != 0 ||
-		len(q.Provider) > fsm.MaxSlugBytes || len(q.Type) > fsm.MaxEventTypeBytes) {
-		t.Errorf("%+v, %s, %d: %+v", f, status, limit, q)
+	if err != nil {
+		return
+	}
+	failedBefore := t.Failed()
+	assert.AtLeast(t, "limit", limit, 0)
+	assert.AtMost(t, "limit", limit, maxLimit)
+	assert.AtLeast(t, "FromMs", q.FromMs, 0)
+	if q.ToMs != 0 {
+		assert.Greater(t, "ToMs", q.ToMs, q.FromMs)
+	}
+	assert.Equal(t, "selects by status", q.HasDuplicates || q.Status != 0, status != "")
+	if q.HasDuplicates {
+		assert.Equal(t, "Status beside HasDuplicates", q.Status, 0)
+	}
+	assert.AtMost(t, "length of Provider", len(q.Provider), fsm.MaxSlugBytes)
+	assert.AtMost(t, "length of Type", len(q.Type), fsm.MaxEventTypeBytes)
+	if t.Failed() && !failedBefore {
+		t.Logf("the filter %+v with the status %q gave the query %+v", f, status, q)
 	}
 }
 

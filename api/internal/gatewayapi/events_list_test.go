@@ -13,6 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/gatewayapi"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -119,9 +120,10 @@ func TestListDuplicates(t *testing.T) {
 	t.Parallel()
 	n := apitest.NewEventNode(t)
 	l := n.List(t, "?status=cached")
-	if len(l.Events) != 1 || l.Events[0].Status != "cached" || l.Events[0].ReplayCount != 2 ||
-		fmt.Sprint(l.Events[0].Duplicates) != "[{2026-11-20T12:00:07.000Z default} {2026-11-20T12:00:06.000Z default}]" {
-		t.Errorf("%+v", l)
+	if assert.Equal(t, "events", len(l.Events), 1) {
+		assert.Equal(t, "Status", l.Events[0].Status, "cached")
+		assert.Equal(t, "ReplayCount", l.Events[0].ReplayCount, 2)
+		assert.Equal(t, "Duplicates", fmt.Sprint(l.Events[0].Duplicates), "[{2026-11-20T12:00:07.000Z default} {2026-11-20T12:00:06.000Z default}]")
 	}
 	if l.Counts["stripe"]["cached"] != 2 || l.Counts["stripe"]["processed"] != 1 {
 		t.Errorf("%v", l.Counts)
@@ -130,10 +132,10 @@ func TestListDuplicates(t *testing.T) {
 		n.Accept(n.Directory().Source(1, "src_s"), "s2", "payment.failed")
 	}
 	l = n.List(t, "?status=cached&limit=1")
-	if len(l.Events) != 1 || l.Events[0].ReplayCount != 2*fsm.MaxKeptDuplicates || len(l.Events[0].Duplicates) != fsm.MaxKeptDuplicates ||
-		l.NextCursor == "" {
-		t.Errorf("%+v", l)
-	}
+	assert.MustEqual(t, "events", len(l.Events), 1)
+	assert.Equal(t, "ReplayCount", l.Events[0].ReplayCount, 2*fsm.MaxKeptDuplicates)
+	assert.Equal(t, "kept duplicates", len(l.Events[0].Duplicates), fsm.MaxKeptDuplicates)
+	assert.NotEqual(t, "NextCursor", l.NextCursor, "")
 }
 
 func TestListEventsInPages(t *testing.T) {
@@ -155,8 +157,10 @@ func TestListEventsInPages(t *testing.T) {
 		}
 		query = "?type=more&limit=50&cursor=" + l.NextCursor
 	}
-	if pages != 3 || len(seen) != 120 || seen[0] != "more119" || seen[119] != "more0" {
-		t.Errorf("%d events in %d pages: %q", len(seen), pages, seen)
+	assert.Equal(t, "pages", pages, 3)
+	if assert.Equal(t, "events", len(seen), 120) {
+		assert.Equal(t, "first event", seen[0], "more119")
+		assert.Equal(t, "last event", seen[119], "more0")
 	}
 	if l := n.List(t, "?type=more"); len(l.Events) != gatewayapi.DefaultListedEvents {
 		t.Errorf("%d events unless told otherwise", len(l.Events))
@@ -262,9 +266,14 @@ func TestEventsThroughAFollower(t *testing.T) {
 				} else {
 					w = apitest.Call(t, p.LeaderAPI, c.method, p.Redirected(t, c.method, target, c.body, credentials), c.body)
 				}
-				if w.Code != 200 || strings.Contains(w.Body.String(), `"events":[]`) || len(p.Follower.Proposed()) != 0 ||
-					(c.method == "POST") != (len(p.Leader.Proposed()) == 1) {
-					t.Errorf("%s %s, %s: %d %s", c.method, target, mode, w.Code, w.Body)
+				what := fmt.Sprintf("%s %s, %s", c.method, target, mode)
+				apitest.CheckStatus(t, what, w, 200)
+				assert.Lacks(t, what+": body", w.Body.String(), `"events":[]`)
+				assert.Equal(t, what+": the follower's proposals", len(p.Follower.Proposed()), 0)
+				if c.method == "POST" {
+					assert.Equal(t, what+": the leader's proposals", len(p.Leader.Proposed()), 1)
+				} else {
+					assert.NotEqual(t, what+": the leader's proposals", len(p.Leader.Proposed()), 1)
 				}
 			}
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func show(t *testing.T, n *apitest.EventNode, e *fsm.Event, query string) *httptest.ResponseRecorder {
@@ -44,9 +45,12 @@ func TestShowEvent(t *testing.T) {
 			`"duplicates":[{"at":"2026-11-20T12:00:07.000Z","source":"default"},{"at":"2026-11-20T12:00:06.000Z","source":"default"}],`},
 		{n.Events["d1"], `"status":"held"`},
 	} {
-		if w := show(t, n, c.e, ""); w.Code != 200 || !json.Valid(w.Body.Bytes()) || !strings.Contains(w.Body.String(), c.part) {
-			t.Errorf("%d %s\nhas no %s", w.Code, w.Body, c.part)
+		w := show(t, n, c.e, "")
+		apitest.CheckStatus(t, c.e.ProviderID, w, 200)
+		if !json.Valid(w.Body.Bytes()) {
+			t.Errorf("%s: body = %s, want valid JSON", c.e.ProviderID, w.Body)
 		}
+		assert.Contains(t, c.e.ProviderID+": body", w.Body.String(), c.part)
 	}
 }
 
@@ -63,10 +67,8 @@ func TestShowEventOfManyAttempts(t *testing.T) {
 	n.Apply(fsm.ReportAttempt{Tenant: 1, Event: e.ID, Number: 26, Result: fsm.DeliveryFailed,
 		Attempt: fsm.Attempt{StartedAtMs: n.NowMs, StatusCode: 504, Replay: "rpl_1"}})
 	body := show(t, n, e, "").Body.String()
-	if strings.Count(body, `"number":`) != fsm.MaxKeptAttempts || !strings.Contains(body, `"attemptLog":[{"number":7,`) ||
-		!strings.Contains(body, `"statusCode":504,"replay":"rpl_1"}]`) || !strings.Contains(body, `"attempts":26`) {
-		t.Error(body)
-	}
+	assert.Equal(t, "kept attempts", strings.Count(body, `"number":`), fsm.MaxKeptAttempts)
+	assert.Contains(t, "event", body, `"attemptLog":[{"number":7,`, `"statusCode":504,"replay":"rpl_1"}]`, `"attempts":26`)
 }
 
 func TestShowAnswer(t *testing.T) {
@@ -156,17 +158,19 @@ func TestPayloadIsMasked(t *testing.T) {
 		for _, query := range []string{"", "?raw=false", "?raw=true"} {
 			p := askPayload(t, n, e, query)
 			body := show(t, n, e, query).Body.String()
+			what := policy.String() + query
 			if policy == fsm.PayloadRawDebugWindow && query == "?raw=true" {
-				if p.Masked || string(p.Payload) != string(apitest.Sensitive.Payload) || string(p.RawBody) != "canary=raw" ||
-					p.Headers.Get("X-Api-Key") != "canary-header" {
-					t.Errorf("%s%s: %s", policy, query, body)
-				}
+				assert.Equal(t, what+": Masked", p.Masked, false)
+				assert.Equal(t, what+": Payload", string(p.Payload), string(apitest.Sensitive.Payload))
+				assert.Equal(t, what+": RawBody", string(p.RawBody), "canary=raw")
+				assert.Equal(t, what+": X-Api-Key", p.Headers.Get("X-Api-Key"), "canary-header")
 				continue
 			}
-			if !p.Masked || strings.Contains(body, "canary") || strings.Contains(body, "4242424242424242") || p.RawBody != nil ||
-				p.Headers.Get("User-Agent") != "Stripe/1.0" || !strings.Contains(string(p.Payload), `"amount":12`) {
-				t.Errorf("%s%s: %s", policy, query, body)
-			}
+			assert.Equal(t, what+": Masked", p.Masked, true)
+			assert.Lacks(t, what+": body", body, "canary", "4242424242424242")
+			assert.DeepEqual(t, what+": RawBody", p.RawBody, nil)
+			assert.Equal(t, what+": User-Agent", p.Headers.Get("User-Agent"), "Stripe/1.0")
+			assert.Contains(t, what+": Payload", string(p.Payload), `"amount":12`)
 		}
 	}
 }

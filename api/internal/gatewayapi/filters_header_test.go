@@ -28,9 +28,10 @@ func TestFilterAndOrderNameAHeader(t *testing.T) {
 	postOfShop(t, g, "two", "b.example")
 	postOfShop(t, g, "three", "a.example")
 	wantRoutes(t, g, "one>billing two>* three>billing")
-	if e := g.Events(); e[0].OrderKey == 0 || e[0].OrderKey != e[2].OrderKey || e[0].OrderKey == e[1].OrderKey {
-		t.Errorf("the order keys are %d, %d and %d, want one for each shop", e[0].OrderKey, e[1].OrderKey, e[2].OrderKey)
-	}
+	events := g.Events()
+	assert.NotEqual(t, "order key", events[0].OrderKey, 0)
+	assert.Equal(t, "order key of the same shop", events[2].OrderKey, events[0].OrderKey)
+	assert.NotEqual(t, "order key of another shop", events[1].OrderKey, events[0].OrderKey)
 
 	apitest.Ask[types.Destination](t, g, "PATCH", filteredBilling, `{"filter":{"header:X-Shop":["b.*"],"header:X-Absent":["null"]}}`)
 	apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"status":"unmatched"}`)

@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const filteredBilling = fannedSource + "/destinations/billing"
@@ -117,9 +118,10 @@ func TestFineTypeAndOrderKeyNeedLevel6(t *testing.T) {
 	}
 	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	first := send(g, 5)
-	if key := first.OrderKey; key == 0 || send(g, 5).OrderKey != key || send(g, 6).OrderKey == key || send(other, 5).OrderKey == key {
-		t.Error("an order key must be equal for one chat, and differ for another chat or data key")
-	}
+	assert.NotEqual(t, "order key", first.OrderKey, 0)
+	assert.Equal(t, "order key of the same chat", send(g, 5).OrderKey, first.OrderKey)
+	assert.NotEqual(t, "order key of another chat", send(g, 6).OrderKey, first.OrderKey)
+	assert.NotEqual(t, "order key under another data key", send(other, 5).OrderKey, first.OrderKey)
 	if e := apitest.Ask[types.Event](t, g, "GET", "/v1/events/"+first.ID.String(), ""); e.FineType != "message:text" || e.Type != "message" {
 		t.Errorf("%+v", e)
 	}

@@ -3,7 +3,6 @@ package gatewayapi_test
 import (
 	"net/http"
 	"net/http/httptest"
-	"reflect"
 	"testing"
 
 	"github.com/go-json-experiment/json/jsontext"
@@ -16,6 +15,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // FuzzSources holds that the log can read back a source that is accepted, and that clients see the options as they sent them.
@@ -37,8 +37,11 @@ func FuzzSources(f *testing.F) {
 	propose := func(t *testing.T, src *fsm.Source, in *types.SourceSettings) {
 		codectest.CheckEncodes(t, fsm.Audited{By: fsm.Actor{Name: "admin", Role: "admin"}, Command: fsm.PutSource{Source: *src}})
 		shown := s.Gateway.SourceOf(req, src)
-		if in.Options != nil && !reflect.DeepEqual(shown.Options, *in.Options) || !jsontext.Value(codec.AppendJSON(nil, shown)).IsValid() {
-			t.Fatalf("shown as %+v", shown)
+		if in.Options != nil {
+			assert.DeepEqual(t, "shown options", shown.Options, *in.Options)
+		}
+		if text := jsontext.Value(codec.AppendJSON(nil, shown)); !text.IsValid() {
+			t.Fatalf("the source is shown as %s, want valid JSON", text)
 		}
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {

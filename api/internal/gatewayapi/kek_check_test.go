@@ -14,6 +14,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestKEKsOfABackup: the check before a restore, its result and the warnings afterwards all name a wrong key.
@@ -56,14 +57,21 @@ func TestKEKsOfABackup(t *testing.T) {
 			t.Fatalf("%s: %s", name, w.Body)
 		}
 		for _, fit := range []*types.KEKFit{&before, after.KEKs} {
-			if fmt.Sprint(fit.Needed) != "[old]" || len(fit.Nodes) != 3 || int64(len(fit.Nodes[0].Lacks)) != c.locked ||
-				(fit.Warning == "") != (c.fault == "") || c.fault != "" && !strings.Contains(fit.Warning, "key old, but "+c.fault) {
-				t.Errorf("%s: %+v", name, fit)
+			assert.Equal(t, name+": needed keys", fmt.Sprint(fit.Needed), "[old]")
+			if assert.Equal(t, name+": nodes", len(fit.Nodes), 3) {
+				assert.Equal(t, name+": keys that the first node lacks", int64(len(fit.Nodes[0].Lacks)), c.locked)
+			}
+			if c.fault == "" {
+				assert.Equal(t, name+": warning", fit.Warning, "")
+			} else {
+				assert.Contains(t, name+": warning", fit.Warning, "key old, but "+c.fault)
 			}
 		}
 		warnings := apitest.Call(t, s, "GET", "/v1/admin/warnings", "", apitest.AsAdmin).Body.String()
-		if !strings.Contains(warnings, c.doctor) || c.doctor == "" && strings.Contains(warnings, lacks) {
-			t.Errorf("%s: %s", name, warnings)
+		if c.doctor == "" {
+			assert.Lacks(t, name+": warnings", warnings, lacks)
+		} else {
+			assert.Contains(t, name+": warnings", warnings, c.doctor)
 		}
 		if got := s.Facts().LockedTenants; got != c.locked {
 			t.Errorf("%s: the node reports %d tenants that it cannot decrypt, want %d", name, got, c.locked)

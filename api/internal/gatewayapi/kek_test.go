@@ -79,9 +79,12 @@ func TestRewrap(t *testing.T) {
 	for _, want := range []types.RewrappedKeys{
 		{KEK: ids[0], Rewrapped: gatewayapi.MaxRewraps, Remaining: 5}, {KEK: ids[0], Rewrapped: 5}, {KEK: ids[0]},
 	} {
-		if a := callRewrap(t, s); a.KEK != want.KEK || a.Rewrapped != want.Rewrapped || a.Remaining != want.Remaining || len(a.Unreadable) != 0 {
-			t.Errorf("got %+v, want %+v", a, want)
-		}
+		what := fmt.Sprintf("rewrapping %d keys", want.Rewrapped)
+		got := callRewrap(t, s)
+		assert.Equal(t, what+": KEK", got.KEK, want.KEK)
+		assert.Equal(t, what+": Rewrapped", got.Rewrapped, want.Rewrapped)
+		assert.Equal(t, what+": Remaining", got.Remaining, want.Remaining)
+		assert.Equal(t, what+": unreadable keys", len(got.Unreadable), 0)
 	}
 	for _, tenant := range n.Directory().Tenants()[1:] {
 		if under, err := envelope.WrappedUnder([]byte(tenant.DataKey)); err != nil || under != ids[0] {
@@ -121,9 +124,10 @@ func TestRewrapOfLostKeys(t *testing.T) {
 	giveDataKey(t, n, vaultOf(t, lines[1]), 1)
 	s := apitest.NewServer(t, n, func(c *api.Config) { c.Vault = vaultOf(t, lines[0], lines[1]) })
 	a := callRewrap(t, s)
-	if a.Rewrapped != 1 || a.Remaining != 0 || len(a.Unreadable) != gatewayapi.MaxUnreadable || a.MoreUnreadable != 2 {
-		t.Fatalf("got %d, %d, %d and %d more", a.Rewrapped, a.Remaining, len(a.Unreadable), a.MoreUnreadable)
-	}
+	assert.Equal(t, "Rewrapped", a.Rewrapped, 1)
+	assert.Equal(t, "Remaining", a.Remaining, 0)
+	assert.MustEqual(t, "unreadable keys", len(a.Unreadable), gatewayapi.MaxUnreadable)
+	assert.Equal(t, "MoreUnreadable", a.MoreUnreadable, 2)
 	if u := a.Unreadable[0]; u.Tenant != "x0" || !strings.Contains(u.Detail, ids[2]+" is missing") {
 		t.Errorf("got %+v", u)
 	}

@@ -2,6 +2,7 @@ package gatewayapi_test
 
 import (
 	"encoding/json"
+	"fmt"
 	"net/http/httptest"
 	"strings"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -32,8 +34,14 @@ func TestBodiesOfOneMiBAreShownUnasked(t *testing.T) {
 		g.Server.ServeHTTP(w, r)
 		var e types.Event
 		err := json.Unmarshal(w.Body.Bytes(), &e)
-		if err != nil || e.PayloadError != "" || string(e.Payload) != string(g.Stored(t, stored).Payload) || len(stored.Payload) > len(body)/2 {
-			t.Errorf("body %d, stored in %d bytes: %v, %.40s, %s", i, len(stored.Payload), err, e.Payload, e.PayloadError)
+		what := fmt.Sprintf("body %d", i)
+		if !assert.NoError(t, what, err) {
+			continue
 		}
+		assert.Equal(t, what+": PayloadError", e.PayloadError, "")
+		if want := g.Stored(t, stored).Payload; string(e.Payload) != string(want) {
+			t.Errorf("%s: Payload = %.40s (%d bytes), want %.40s (%d bytes)", what, e.Payload, len(e.Payload), want, len(want))
+		}
+		assert.AtMost(t, what+": stored bytes", len(stored.Payload), len(body)/2)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const simulationRoute = "/v1/simulate/chargeback"
@@ -36,18 +37,23 @@ func TestSimulateChargeback(t *testing.T) {
 		before := len(g.Events())
 		w := apitest.Call(t, g.Server, "POST", simulationRoute, tt.body, apitest.AsTenant(g.Key))
 		var got types.SimulatedEvents
-		if err := json.Unmarshal(w.Body.Bytes(), &got); err != nil || w.Code != 200 || !got.OK || got.Provider != tt.provider {
-			t.Fatalf("%s: %d %s", tt.body, w.Code, w.Body)
-		}
+		apitest.MustHaveStatus(t, tt.body, w, 200)
+		assert.MustEqual(t, tt.body+": decoding error", json.Unmarshal(w.Body.Bytes(), &got), nil)
+		assert.MustEqual(t, tt.body+": OK", got.OK, true)
+		assert.MustEqual(t, tt.body+": Provider", got.Provider, tt.provider)
 		events := g.Events()[before:]
 		var types []string
 		for i, e := range got.Events {
 			types = append(types, strings.TrimPrefix(e.Type, "chargeback."))
 			kept := events[i]
-			if kept.ID.String() != e.ID || kept.Type != e.Type || kept.RawType != e.ProviderRawType || kept.ProviderID != e.EventID ||
-				!kept.Synthetic || e.Cached || kept.Status != fsm.EventQueued {
-				t.Errorf("%+v is kept as %+v", e, kept)
-			}
+			what := tt.body + ", " + e.Type
+			assert.Equal(t, what+": ID", kept.ID.String(), e.ID)
+			assert.Equal(t, what+": Type", kept.Type, e.Type)
+			assert.Equal(t, what+": RawType", kept.RawType, e.ProviderRawType)
+			assert.Equal(t, what+": ProviderID", kept.ProviderID, e.EventID)
+			assert.Equal(t, what+": Synthetic", kept.Synthetic, true)
+			assert.Equal(t, what+": Cached", e.Cached, false)
+			assert.Equal(t, what+": Status", kept.Status, fsm.EventQueued)
 		}
 		if strings.Join(types, " ") != tt.types || len(events) != len(got.Events) {
 			t.Errorf("%s: %d events, %v", tt.body, len(events), types)
@@ -81,9 +87,9 @@ func TestSimulationIsRefused(t *testing.T) {
 		`{"provider":"braintree","amount":1,"currency":"usd","simulateLifecycle":null}`: "source_not_ready",
 	} {
 		w := apitest.Call(t, g.Server, "POST", simulationRoute, body, apitest.AsTenant(g.Key))
-		if w.Code < 400 || !strings.Contains(w.Body.String(), want) || strings.Contains(w.Body.String(), `"error":`) {
-			t.Errorf("%s: %d %s", body, w.Code, w.Body)
-		}
+		assert.AtLeast(t, body+": status", w.Code, 400)
+		assert.Contains(t, body+": response", w.Body.String(), want)
+		assert.Lacks(t, body+": response", w.Body.String(), `"error":`)
 	}
 	g.Node.Apply(fsm.PutPlan{Plan: fsm.Plan{Name: "small", MonthlyEvents: 2}}, fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "small"})
 	body := `{"provider":"stripe","amount":1,"currency":"usd"}`

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net/url"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +23,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/purpose"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestSources(t *testing.T) {
@@ -38,11 +38,9 @@ func TestSources(t *testing.T) {
 		`"maxPerSecond":0,"secrets":[{"id":"` + made.Secrets[0].ID + `","hint":"6789","createdAt":"2026-11-20T12:00:00.000Z"}],` +
 		`"signingSecretCreatedAt":"2026-11-20T12:00:00.000Z","ingressPath":"/v1/t/demo/webhooks/stripe","createdAt":"2026-11-20T12:00:00.000Z","updatedAt":"2026-11-20T12:00:00.000Z",` +
 		`"delivery":{"breaker":"closed","inFlight":0,"queued":0}}`
-	if !regexp.MustCompile(`^src_[0-9A-Za-z]{22}$`).MatchString(made.ID) ||
-		!regexp.MustCompile(`^sec_[0-9A-Za-z]{22}$`).MatchString(made.Secrets[0].ID) ||
-		!regexp.MustCompile(`^whsec_[0-9A-Za-z+/]{43}=$`).MatchString(made.SigningSecret) {
-		t.Errorf("%+v", made)
-	}
+	assert.MustMatch(t, made.ID, `^src_[0-9A-Za-z]{22}$`)
+	assert.MustMatch(t, made.Secrets[0].ID, `^sec_[0-9A-Za-z]{22}$`)
+	assert.MustMatch(t, made.SigningSecret, `^whsec_[0-9A-Za-z+/]{43}=$`)
 	second := apitest.Call(t, s, "POST", admins, `{"provider":"svix","name":"eu","enabled":false,"raw":true,"options":{"toleranceSeconds": 60},`+
 		`"dedupeWindowSeconds":60,"retryDelaysSeconds":[0,604800],"maxConcurrency":100,"maxPerSecond":10000}`, apitest.AsAdmin)
 	var two apitest.SourceAnswer
@@ -99,9 +97,9 @@ func TestSourceChanges(t *testing.T) {
 		{`{"dedupeWindowSeconds":2592000}`, `"dedupeWindowSeconds":2592000,`},
 	} {
 		w := apitest.Call(t, s, "PATCH", path, c.body, apitest.AsTenant(key))
-		if w.Code != 200 || !strings.Contains(w.Body.String(), c.answer) || strings.Contains(w.Body.String(), `"signingSecret"`) {
-			t.Errorf("%s: %d %s", c.body, w.Code, w.Body)
-		}
+		apitest.CheckStatus(t, c.body, w, 200)
+		assert.Contains(t, c.body+": response", w.Body.String(), c.answer)
+		assert.Lacks(t, c.body+": response", w.Body.String(), `"signingSecret"`)
 		if shown := apitest.Call(t, s, "GET", path, "", apitest.AsTenant(key)); shown.Body.String() != w.Body.String() {
 			t.Errorf("%s: then shown as %s", c.body, shown.Body)
 		}
@@ -431,10 +429,12 @@ func TestSourceChangesAreAudited(t *testing.T) {
 				continue
 			}
 			e := page.Entries[0]
-			if e.Action != c.action || e.Actor != as.actor || e.Role != as.role || e.Address != "192.0.2.1" ||
-				e.RequestID != w.Header().Get(apitest.RequestIDHeader) {
-				t.Errorf("%s %s: %+v", c.method, c.path, e)
-			}
+			what := c.method + " " + c.path
+			assert.Equal(t, what+": Action", e.Action, c.action)
+			assert.Equal(t, what+": Actor", e.Actor, as.actor)
+			assert.Equal(t, what+": Role", e.Role, as.role)
+			assert.Equal(t, what+": Address", e.Address, "192.0.2.1")
+			assert.Equal(t, what+": RequestID", e.RequestID, w.Header().Get(apitest.RequestIDHeader))
 			apitest.CheckNoSecrets(t, n, apitest.Call(t, s, "GET", apitest.AuditPath, "", apitest.AsAdmin), key, apitest.StripeKey, "whsec_")
 		}
 	}
@@ -501,9 +501,8 @@ func TestNothingIsStoredWithoutAKEK(t *testing.T) {
 			}
 			// The tenant has a data key, so a new key-encryption key would be of no use.
 			doc := apitest.WantProblem(t, w, problem.NoKEK)
-			if !strings.Contains(doc, "encrypted under k1, which is missing on this node") || strings.Contains(doc, "kek generate") || !strings.Contains(doc, "--kek-file") {
-				t.Error(doc)
-			}
+			assert.Contains(t, name+": problem", doc, "encrypted under k1, which is missing on this node", "--kek-file")
+			assert.Lacks(t, name+": problem", doc, "kek generate")
 		}
 		if calls := n.Proposed(); len(calls) != 0 {
 			t.Errorf("%s: %+v", name, calls)
@@ -566,10 +565,9 @@ func TestRivalsOfAChange(t *testing.T) {
 	}
 	before := len(n.Proposed())
 	doc := apitest.WantProblem(t, apitest.Call(t, s, "PATCH", apitest.SourcesPath+"/src_1", `{"raw":false}`, apitest.AsTenant(key)), problem.Busy)
-	if !strings.Contains(doc, "nothing was changed") || len(n.Proposed())-before != gatewayapi.MaxSourceTries ||
-		!n.Directory().Source(1, "src_1").Raw {
-		t.Errorf("%d tries, %s", len(n.Proposed())-before, doc)
-	}
+	assert.Contains(t, "problem", doc, "nothing was changed")
+	assert.Equal(t, "tries", len(n.Proposed())-before, gatewayapi.MaxSourceTries)
+	assert.Equal(t, "Raw", n.Directory().Source(1, "src_1").Raw, true)
 	// Somebody who deletes it.
 	n.Rivals = []fsm.Command{fsm.DeleteSource{Tenant: 1, PublicID: "src_1"}}
 	apitest.WantProblem(t, apitest.Call(t, s, "POST", apitest.SourcesPath+"/src_1/secrets", `{"secret":"x"}`, apitest.AsTenant(key)), problem.NotFound)
@@ -627,9 +625,10 @@ func TestForeignSourcesAreAbsent(t *testing.T) {
 			}
 		}
 	}
-	if src := n.Directory().Source(2, "src_2"); src == nil || src.CallbackURL != "" || len(src.Secrets) != 1 {
-		t.Errorf("another tenant's source was changed: %+v", src)
-	}
+	foreign := n.Directory().Source(2, "src_2")
+	assert.MustNotEqual(t, "another tenant's source", foreign, nil)
+	assert.Equal(t, "another tenant's callback URL", foreign.CallbackURL, "")
+	assert.Equal(t, "another tenant's secrets", len(foreign.Secrets), 1)
 }
 
 // TestSecretsAreShownNowhere looks for secrets in answers, the log, what is proposed, and the state.

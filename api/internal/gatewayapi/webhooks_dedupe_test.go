@@ -15,6 +15,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const (
@@ -100,9 +101,10 @@ func TestDedupeOfAnExistingSource(t *testing.T) {
 
 	raiseTo(g, fsm.Level6)
 	wantReceipt(t, g, "&order=1", "id=tr_1", apitest.CachedReceipt)
-	if doc := change(`{"options":{"token":{"query":"k"}}}`); strings.Contains(doc, `"dedupe"`) || !strings.Contains(doc, `"dedupeWarning"`) || warned() {
-		t.Errorf("after a change by an old client: %s", doc)
-	}
+	changed := change(`{"options":{"token":{"query":"k"}}}`)
+	assert.Lacks(t, "after a change by an old client: source", changed, `"dedupe"`)
+	assert.Contains(t, "after a change by an old client: source", changed, `"dedupeWarning"`)
+	assert.Equal(t, "after a change by an old client: warned", warned(), false)
 	wantReceipt(t, g, "&order=1", closed, apitest.CachedReceipt)
 	if !warned() {
 		t.Error("no warning names the setting")
@@ -182,9 +184,9 @@ func TestRepeatedSecretsAreNotStored(t *testing.T) {
 	}
 	for _, e := range g.Events() {
 		s := g.Stored(t, e)
-		if all := fmt.Sprint(s.Headers, s.ContentType); strings.Contains(all, "X-Copy") || strings.Contains(all, older) ||
-			s.Headers.Get("X-Innocent") != "user" || s.Headers[":unsigned-query"][0] != "?order=77" {
-			t.Errorf("%s stores %.300s", e.Provider, all)
+		assert.Lacks(t, e.Provider+": stored headers", fmt.Sprint(s.Headers, s.ContentType), "X-Copy", older)
+		if assert.Equal(t, e.Provider+": X-Innocent", s.Headers.Get("X-Innocent"), "user") {
+			assert.Equal(t, e.Provider+": stored query", s.Headers[":unsigned-query"][0], "?order=77")
 		}
 	}
 	if n := len(g.Events()); n != 6 {

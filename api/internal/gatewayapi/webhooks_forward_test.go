@@ -17,6 +17,7 @@ import (
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestWebhooksAreForwarded holds that a follower redirects no provider, however it treats other callers.
@@ -64,15 +65,15 @@ func TestForwardedWebhookIsWhatWasSent(t *testing.T) {
 			t.Errorf("%s: %q reached the leader", name, values)
 		}
 	}
-	if got.Header.Get("Syllecta-Caller-Address") != "192.0.2.7" || got.Header.Get("Syllecta-Called-Url") != "http://in.example:8080"+path ||
-		fmt.Sprint(got.Header["X-Two"]) != "[a b]" || got.Header.Get("User-Agent") != "Square" {
-		t.Errorf("the leader was sent %v", got.Header)
-	}
+	assert.Equal(t, "Syllecta-Caller-Address", got.Header.Get("Syllecta-Caller-Address"), "192.0.2.7")
+	assert.Equal(t, "Syllecta-Called-Url", got.Header.Get("Syllecta-Called-Url"), "http://in.example:8080"+path)
+	assert.Equal(t, "forwarded X-Two", fmt.Sprint(got.Header["X-Two"]), "[a b]")
+	assert.Equal(t, "forwarded User-Agent", got.Header.Get("User-Agent"), "Square")
 	g := apitest.Gateway{Node: p.Leader, Server: p.LeaderAPI}
 	s := g.Stored(t, g.Events()[0])
-	if string(s.Payload) != strings.TrimSpace(body) || fmt.Sprint(s.Headers["X-Two"]) != "[a b]" || s.Headers.Get("Idempotency-Key") != "k" {
-		t.Errorf("kept: %+v", s)
-	}
+	assert.Equal(t, "stored payload", string(s.Payload), strings.TrimSpace(body))
+	assert.Equal(t, "stored X-Two", fmt.Sprint(s.Headers["X-Two"]), "[a b]")
+	assert.Equal(t, "stored Idempotency-Key", s.Headers.Get("Idempotency-Key"), "k")
 	for name := range s.Headers {
 		if strings.HasPrefix(name, "Syllecta-") {
 			t.Errorf("%s is kept", name)
@@ -106,8 +107,10 @@ func TestWebhookWhoseAnswerWasLost(t *testing.T) {
 	p.HangUp(1, true)
 	body := apitest.StripeEvent("evt_1", "x")
 	apitest.WantBody(t, p.Post(t, apitest.StripeRoute, body), 200, apitest.AcceptedReceipt)
-	if e := apitest.EventsOf(p.Leader); len(p.Leader.Proposed()) != 2 || len(e) != 1 || e[0].Duplicates != 0 {
-		t.Errorf("%d proposals, %+v", len(p.Leader.Proposed()), e)
+	events := apitest.EventsOf(p.Leader)
+	assert.Equal(t, "proposals", len(p.Leader.Proposed()), 2)
+	if assert.Equal(t, "events", len(events), 1) {
+		assert.Equal(t, "Duplicates", events[0].Duplicates, 0)
 	}
 	p.Leader.Failure = []error{cluster.ErrOutcomeUnknown}
 	apitest.WantBody(t, p.Post(t, apitest.StripeRoute, body), 200, apitest.CachedReceipt)
@@ -146,7 +149,7 @@ func TestForwardedHandshake(t *testing.T) {
 	p := apitest.NewWebhookPair(t, api.FollowersRedirect)
 	apitest.AddSource(t, []*fakenode.Node{p.Leader}, fsm.Source{Provider: "braintree"}, "public|private")
 	w := apitest.Call(t, p.FollowerAPI, "GET", "/v1/t/demo/webhooks/braintree?bt_challenge=0123456789abcdef0123", "")
-	if w.Code != 200 || !strings.HasPrefix(w.Body.String(), "public|") || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/plain") {
-		t.Errorf("%d %s %v", w.Code, w.Body, w.Header())
-	}
+	apitest.CheckStatus(t, "handshake", w, 200)
+	assert.HasPrefix(t, "body", w.Body.String(), "public|")
+	assert.HasPrefix(t, "Content-Type", w.Header().Get("Content-Type"), "text/plain")
 }

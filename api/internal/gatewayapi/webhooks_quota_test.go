@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/internal/tenantapi"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // newSmallGateway returns a gateway at level 5 whose tenant may store 200,000 bytes.
@@ -34,9 +35,10 @@ func TestEventBeforeItsDestinationIsDeliveredWhenSentAgain(t *testing.T) {
 	setDestination("https://callback.example/")
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, body), 200, apitest.AcceptedReceipt)
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, body), 200, apitest.CachedReceipt)
-	if e := g.Events(); len(e) != 2 || e[1].Status != fsm.EventQueued || string(g.Stored(t, e[1]).Payload) != body {
-		t.Errorf("%+v", e)
-	}
+	events := g.Events()
+	assert.MustEqual(t, "events", len(events), 2)
+	assert.Equal(t, "the second event's status", events[1].Status, fsm.EventQueued)
+	assert.Equal(t, "the second event's payload", string(g.Stored(t, events[1]).Payload), body)
 }
 
 func TestDeliveredEventsDoNotFillThePlan(t *testing.T) {

@@ -19,6 +19,7 @@ import (
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // index is how many entries the log has.
@@ -54,15 +55,19 @@ func TestGuideWebhookIdempotency(t *testing.T) {
 		t.Fatalf("%d events", len(events))
 	}
 	e := events[0]
-	if e.ProviderID != "evt_1" || e.RawType != "charge.dispute.updated" || e.Type != "chargeback.under_review" ||
-		e.OccurredAtMs != 1_700_000_000_000 || e.Status != fsm.EventQueued || e.Synthetic || e.Mismatch {
-		t.Errorf("%+v", e)
-	}
+	assert.Equal(t, "ProviderID", e.ProviderID, "evt_1")
+	assert.Equal(t, "RawType", e.RawType, "charge.dispute.updated")
+	assert.Equal(t, "Type", e.Type, "chargeback.under_review")
+	assert.Equal(t, "OccurredAtMs", e.OccurredAtMs, 1_700_000_000_000)
+	assert.Equal(t, "Status", e.Status, fsm.EventQueued)
+	assert.Equal(t, "Synthetic", e.Synthetic, false)
+	assert.Equal(t, "Mismatch", e.Mismatch, false)
 	stored := g.Stored(t, e)
-	if string(stored.Payload) != body || len(stored.Raw) > 0 || len(stored.Headers) != 2 ||
-		stored.Headers.Get("Stripe-Signature") == "" || stored.Headers.Get("Content-Type") != "application/json" {
-		t.Errorf("kept: %+v", stored)
-	}
+	assert.Equal(t, "stored payload", string(stored.Payload), body)
+	assert.Equal(t, "stored raw body", string(stored.Raw), "")
+	assert.Equal(t, "stored headers", len(stored.Headers), 2)
+	assert.NotEqual(t, "stored Stripe-Signature", stored.Headers.Get("Stripe-Signature"), "")
+	assert.Equal(t, "stored Content-Type", stored.Headers.Get("Content-Type"), "application/json")
 	if bytes.Contains(e.Payload, []byte("evt_1")) {
 		t.Error("the payload can be read in the log")
 	}
@@ -292,9 +297,9 @@ func TestHandshakes(t *testing.T) {
 	g.AddSource(t, fsm.Source{Provider: "slack"}, apitest.Secret)
 	before := appliedIndex(g.Node)
 	w := apitest.Call(t, g.Server, "GET", "/v1/t/demo/webhooks/braintree?bt_challenge=0123456789abcdef0123", "")
-	if w.Code != 200 || !strings.HasPrefix(w.Body.String(), "public|") || !strings.HasPrefix(w.Header().Get("Content-Type"), "text/plain") {
-		t.Errorf("braintree: %d %s %v", w.Code, w.Body, w.Header())
-	}
+	apitest.CheckStatus(t, "braintree", w, 200)
+	assert.HasPrefix(t, "braintree: body", w.Body.String(), "public|")
+	assert.HasPrefix(t, "braintree: Content-Type", w.Header().Get("Content-Type"), "text/plain")
 	body := `{"type":"url_verification","challenge":"echo-me"}`
 	at := fmt.Sprint(g.Server.Config.Now().Unix())
 	w = apitest.Call(t, g.Server, "POST", "/v1/t/demo/webhooks/slack", body, "X-Slack-Request-Timestamp: "+at,
@@ -386,9 +391,9 @@ func TestRawIsKept(t *testing.T) {
 	body := " " + apitest.StripeEvent("evt_1", "x") + "\r\n"
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute+"?source=raw", body, "Content-Type: application/json; charset=utf-8"), 200, apitest.AcceptedReceipt)
 	s := g.Stored(t, g.Events()[0])
-	if string(s.Raw) != body || s.ContentType != "application/json; charset=utf-8" || string(s.Payload) != strings.TrimSpace(body) {
-		t.Errorf("%+v", s)
-	}
+	assert.Equal(t, "Raw", string(s.Raw), body)
+	assert.Equal(t, "ContentType", s.ContentType, "application/json; charset=utf-8")
+	assert.Equal(t, "Payload", string(s.Payload), strings.TrimSpace(body))
 }
 
 func TestOddTypesAndTimes(t *testing.T) {
@@ -396,9 +401,10 @@ func TestOddTypesAndTimes(t *testing.T) {
 	g := apitest.NewGateway(t, nil)
 	long := strings.Repeat("é", 200)
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, `{"id":"evt_1","type":"`+long+`","created":999999999999}`), 200, apitest.AcceptedReceipt)
-	if e := g.Events()[0]; e.RawType != strings.Repeat("é", 128) || e.Type != e.RawType || e.OccurredAtMs != 0 {
-		t.Errorf("%+v", e)
-	}
+	e := g.Events()[0]
+	assert.Equal(t, "RawType", e.RawType, strings.Repeat("é", 128))
+	assert.Equal(t, "Type", e.Type, e.RawType)
+	assert.Equal(t, "OccurredAtMs", e.OccurredAtMs, 0)
 }
 
 func TestTooManyHeadersToKeep(t *testing.T) {

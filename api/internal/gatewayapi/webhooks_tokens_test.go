@@ -14,6 +14,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestTokensAreKeptNowhere sends each kind of token to the leader and through a follower, for normalised and raw sources.
@@ -64,10 +65,9 @@ func TestTokensAreKeptNowhere(t *testing.T) {
 			t.Errorf("stored: %v", s.Headers)
 		}
 	}
-	if len(g.Events()) != 36 || !strings.Contains(all, "wrong_signature") || !strings.Contains(all, "code=invalid_signature") ||
-		!strings.Contains(all, `{"value":[{"id":"2"}]} {"value":[{"id":"2"}]}`) || strings.Contains(all, token) || strings.Contains(all, encoded) {
-		t.Errorf("%d events, and %s", len(g.Events()), all)
-	}
+	assert.Equal(t, "events", len(g.Events()), 36)
+	assert.Contains(t, "all that was kept", all, "wrong_signature", "code=invalid_signature", `{"value":[{"id":"2"}]} {"value":[{"id":"2"}]}`)
+	assert.Lacks(t, "all that was kept", all, token, encoded)
 }
 
 func TestAuthorizationIsForwardedOnlyWhereItIsSafe(t *testing.T) {
