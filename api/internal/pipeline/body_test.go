@@ -13,6 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestContent(t *testing.T) {
@@ -133,9 +134,9 @@ func TestTenantBytesAreBounded(t *testing.T) {
 	}
 
 	// What others have under way leaves room.
-	if !counts.Add(2, half) || !counts.Add(3, half/2) || counts.Add(2, 1) {
-		t.Fatal("the shares are others")
-	}
+	assert.MustEqual(t, "tenant 2 gets half", counts.Add(2, half), true)
+	assert.MustEqual(t, "tenant 3 gets a quarter", counts.Add(3, half/2), true)
+	assert.MustEqual(t, "tenant 2 gets more than half", counts.Add(2, 1), false)
 	for what, w := range map[string]*httptest.ResponseRecorder{
 		"sized": apitest.Call(t, p.LeaderAPI, "PUT", "/v1/record", large, auth), "unsized": unsized(),
 		"with a ticket": apitest.Call(t, p.LeaderAPI, "PUT", first, large),

@@ -3,6 +3,8 @@ package pipeline
 import (
 	"net"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestConnectionGetsItsPlaceLater: a connection that came when all were taken is served once there is room.
@@ -27,9 +29,9 @@ func TestConnectionGetsItsPlaceLater(t *testing.T) {
 		}
 		all[i] = accepted.(*connection)
 	}
-	if !all[0].takeSlot() || all[1].takeSlot() || all[2].takeSlot() {
-		t.Error("more than one has a place, or none")
-	}
+	assert.Equal(t, "the first connection has a slot", all[0].takeSlot(), true)
+	assert.Equal(t, "the second connection has a slot", all[1].takeSlot(), false)
+	assert.Equal(t, "the third connection has a slot", all[2].takeSlot(), false)
 	all[0].Close()
 	all[0].Close()
 	if !all[2].takeSlot() || all[1].takeSlot() {
@@ -37,9 +39,9 @@ func TestConnectionGetsItsPlaceLater(t *testing.T) {
 	}
 	all[1].Close()
 	all[2].Close()
-	if l.count != 0 || len(l.of) != 0 || len(l.overflow) != 0 {
-		t.Errorf("closed, and counted: %d, %v, %d spare", l.count, l.of, len(l.overflow))
-	}
+	assert.Equal(t, "after closing: connections", l.count, 0)
+	assert.Equal(t, "after closing: addresses", len(l.of), 0)
+	assert.Equal(t, "after closing: overflow connections", len(l.overflow), 0)
 }
 
 func TestListenersShareTheirConnections(t *testing.T) {

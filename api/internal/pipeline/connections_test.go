@@ -20,6 +20,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -78,8 +79,11 @@ func TestOneAddressCannotHoldAllConnections(t *testing.T) {
 		{"127.0.0.2", "/livez", 200, false}, {"127.0.0.3", record, 200, false},
 		{"127.0.0.4", "/livez", 200, true}, {"127.0.0.4", record, 503, true}, // now all are taken
 	} {
-		if status, last, err := connect(t, v, c.from).get(c.target, key); err != nil || status != c.status || last != c.last {
-			t.Errorf("%s from %s: %d, last %t, %v", c.target, c.from, status, last, err)
+		what := c.target + " from " + c.from
+		status, last, err := connect(t, v, c.from).get(c.target, key)
+		if assert.NoError(t, what, err) {
+			assert.Equal(t, what+": status", status, c.status)
+			assert.Equal(t, what+": is the last response", last, c.last)
 		}
 	}
 }
@@ -148,9 +152,10 @@ func TestServeTLS(t *testing.T) {
 			continue
 		}
 		resp.Body.Close()
-		if resp.StatusCode != 200 || resp.Proto != "HTTP/1.1" || resp.TLS.Version != c.version {
-			t.Errorf("%s: %s, %s, %s", tls.VersionName(c.version), resp.Status, resp.Proto, tls.VersionName(resp.TLS.Version))
-		}
+		what := tls.VersionName(c.version)
+		assert.Equal(t, what+": status", resp.StatusCode, 200)
+		assert.Equal(t, what+": protocol", resp.Proto, "HTTP/1.1")
+		assert.Equal(t, what+": TLS version", resp.TLS.Version, c.version)
 	}
 	got := v.Raw(t, "GET /livez HTTP/1.1\r\nHost: x\r\n\r\n")
 	if !strings.HasPrefix(got, "HTTP/1.0 400 ") || !strings.Contains(got, "HTTP request to an HTTPS server") {

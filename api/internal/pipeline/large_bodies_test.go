@@ -24,6 +24,7 @@ import (
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/ctxtime"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -83,9 +84,12 @@ func TestLargeWebhooks(t *testing.T) {
 		}
 		return e
 	}
-	if e := show(""); e.Payload != nil || e.LargePayloadBytes < int64(len(body)) || !strings.Contains(e.PayloadError, "--large") {
-		t.Errorf("%d bytes of %d are shown: %s", len(e.Payload), e.LargePayloadBytes, e.PayloadError)
+	withheld := show("")
+	if withheld.Payload != nil {
+		t.Errorf("Payload has %d bytes, want nil", len(withheld.Payload))
 	}
+	assert.AtLeast(t, "LargePayloadBytes", withheld.LargePayloadBytes, int64(len(body)))
+	assert.Contains(t, "PayloadError", withheld.PayloadError, "--large")
 	if e := show("?large=true"); string(e.Payload) != strings.Replace(body, "123", "[redacted]", 1) || e.PayloadError != "" {
 		t.Errorf("%.80s is shown: %s", e.Payload, e.PayloadError)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestMetrics(t *testing.T) {
@@ -78,11 +79,8 @@ func TestFailuresAreLoggedWithoutSecrets(t *testing.T) {
 	w := apitest.Call(t, s, "POST", "/v1/record?ticket=secret-ticket", body, apitest.AsTenant(key))
 	apitest.WantProblem(t, w, problem.Internal)
 	line := out.String()
-	if strings.Count(line, "\n") != 1 || !strings.Contains(line, "level=WARN") ||
-		!strings.Contains(line, "the disk is gone") ||
-		!strings.Contains(line, w.Header().Get(apitest.RequestIDHeader)) || !strings.Contains(line, "tenant=ten_1") {
-		t.Errorf("log: %s", line)
-	}
+	assert.Equal(t, "log lines", strings.Count(line, "\n"), 1)
+	assert.Contains(t, "log", line, "level=WARN", "the disk is gone", w.Header().Get(apitest.RequestIDHeader), "tenant=ten_1")
 	out.Reset()
 	apitest.Call(t, s, "POST", "/v1/record?a=secret-query", `{"scope":"a-secret-scope"}`, apitest.AsTenant(key))
 	apitest.Call(t, s, "GET", "/v1/record?ticket=secret-ticket&scope=a-secret-scope&key=k", "")

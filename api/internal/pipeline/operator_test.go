@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const (
@@ -49,8 +50,12 @@ func TestOperatorOnEveryRoute(t *testing.T) {
 		} {
 			w := httptest.NewRecorder()
 			s.ServeHTTP(w, r)
-			if allowed := slices.Contains(open, rt.Method+" "+rt.Path); allowed != (w.Code == 200) || !allowed && !strings.Contains(w.Body.String(), refusal) {
-				t.Errorf("%s %s: %d %s", rt.Method, r.URL, w.Code, w.Body)
+			what := rt.Method + " " + r.URL.String()
+			if slices.Contains(open, rt.Method+" "+rt.Path) {
+				apitest.CheckStatus(t, what, w, 200)
+			} else {
+				assert.NotEqual(t, what+": status", w.Code, 200)
+				assert.Contains(t, what+": body", w.Body.String(), refusal)
 			}
 		}
 	}
@@ -100,9 +105,9 @@ func TestOperatorInTheBackoffice(t *testing.T) {
 		other.Want(other.Send("GET", "/backoffice/cluster", nil), 403, "Sign in")
 	}
 	b.Want(b.Send("POST", "/backoffice/sign-out", nil), 303)
-	if calls := n.Proposed(); b.Cookie != "" || len(calls) > 0 || len(n.Changes) > 0 {
-		t.Errorf("after signing out: cookie %q, commands %v, changes %v", b.Cookie, calls, n.Changes)
-	}
+	assert.Equal(t, "after signing out: cookie", b.Cookie, "")
+	assert.SliceEqual(t, "after signing out: commands", n.Proposed(), nil)
+	assert.SliceEqual(t, "after signing out: changes", n.Changes, nil)
 }
 
 func TestOperatorTokenIsChecked(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -119,10 +120,10 @@ func TestScopes(t *testing.T) {
 				continue
 			}
 			doc := apitest.WantProblem(t, w, problem.Forbidden)
-			if !strings.Contains(doc, "needs an API key with the scope "+c.scope.String()+";") ||
-				w.Header().Get("Www-Authenticate") != "Bearer" || len(n.Proposed()) != before {
-				t.Errorf("%s %s with %s: %s", c.method, c.target, scopes, doc)
-			}
+			what := fmt.Sprintf("%s %s with %s", c.method, c.target, scopes)
+			assert.Contains(t, what+": problem", doc, "needs an API key with the scope "+c.scope.String()+";")
+			assert.Equal(t, what+": Www-Authenticate", w.Header().Get("Www-Authenticate"), "Bearer")
+			assert.Equal(t, what+": proposals", len(n.Proposed()), before)
 		}
 		for _, target := range []string{"/v1/admin/status", "/v1/admin/audit", "/v1/admin/tenants/demo/usage"} {
 			apitest.WantProblem(t, apitest.Call(t, s, "GET", target, "", apitest.AsTenant(key)), problem.Forbidden)

@@ -18,9 +18,10 @@ func TestServerTimes(t *testing.T) {
 	s := bareServer(t, nil)
 	hs := s.httpServer()
 	longest := hs.ReadTimeout + s.cfg.RequestTimeout + codec.MaxWaitMs*time.Millisecond
-	if hs.WriteTimeout <= longest || hs.ReadHeaderTimeout == 0 || hs.IdleTimeout == 0 || hs.MaxHeaderBytes != hardHeaderBytes {
-		t.Errorf("%+v", hs)
-	}
+	assert.Greater(t, "WriteTimeout", hs.WriteTimeout, longest)
+	assert.NotEqual(t, "ReadHeaderTimeout", hs.ReadHeaderTimeout, 0)
+	assert.NotEqual(t, "IdleTimeout", hs.IdleTimeout, 0)
+	assert.Equal(t, "MaxHeaderBytes", hs.MaxHeaderBytes, hardHeaderBytes)
 }
 
 func TestIdleConnectionsOutlastThoseOfCloudLoadBalancers(t *testing.T) {
@@ -49,8 +50,9 @@ func TestLongWaitsOutliveTheReadDeadline(t *testing.T) {
 		r := httptest.NewRequest("POST", "/v1/record", nil)
 		x := &exchange{Request: Request{Caller: Caller{s: s, start: time.Now()}, route: new(RouteInfo), conn: *http.NewResponseController(w), r: r}}
 		ctx, cancel := x.deadline(wait)
-		if len(w.deadlines) != want || want == 1 && !w.deadlines[0].IsZero() {
-			t.Errorf("wait %s: read deadlines %v", wait, w.deadlines)
+		what := "wait " + wait.String()
+		if assert.Equal(t, what+": read deadlines", len(w.deadlines), want) && want == 1 {
+			assert.Equal(t, what+": read deadline", w.deadlines[0].UTC(), time.Time{})
 		}
 		cancel()
 		if ctx.Err() == nil {

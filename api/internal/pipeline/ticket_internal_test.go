@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestTicketIsForOneRequest(t *testing.T) {
@@ -81,8 +83,9 @@ func TestSplitTicket(t *testing.T) {
 		{"%74icket=abc&x", "x=", "abc"},
 	} {
 		rest, ticket, p := splitTicket(tt.raw)
-		if p != nil || rest != tt.rest || ticket != tt.ticket {
-			t.Errorf("%q: got %q, %q, %+v", tt.raw, rest, ticket, p)
+		if assert.Equal(t, tt.raw+": problem", p, nil) {
+			assert.Equal(t, tt.raw+": rest", rest, tt.rest)
+			assert.Equal(t, tt.raw+": ticket", ticket, tt.ticket)
 		}
 		if again, _, _ := splitTicket(rest); again != rest {
 			t.Errorf("%q: %q is not stable: %q", tt.raw, rest, again)
