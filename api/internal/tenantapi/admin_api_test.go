@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestTenants(t *testing.T) {
@@ -56,9 +57,9 @@ func TestKeys(t *testing.T) {
 	if err := json.Unmarshal(w.Body.Bytes(), &made); err != nil || w.Code != 201 {
 		t.Fatalf("%d %v in %s", w.Code, err, w.Body)
 	}
-	if !apikey.WellFormed(made.Secret) || !strings.HasSuffix(made.Secret, made.Hint) || made.Name != "ci" {
-		t.Fatalf("%+v", made)
-	}
+	assert.MustEqual(t, made.Secret+": well formed", apikey.WellFormed(made.Secret), true)
+	assert.HasSuffix(t, "Secret", made.Secret, made.Hint)
+	assert.Equal(t, "Name", made.Name, "ci")
 	read := func() int {
 		return apitest.Call(t, s, "GET", "/v1/record?scope=s&key=k", "", apitest.AsTenant(made.Secret)).Code
 	}

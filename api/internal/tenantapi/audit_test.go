@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/internal/tenantapi"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -67,9 +68,10 @@ func TestAuditPages(t *testing.T) {
 		{"?actor=admin", 0, 0, 0},
 	} {
 		p := apitest.ReadAudit(t, s, c.query)
-		if uint64(len(p.Entries)) != c.count || p.Next != c.next || p.Total != total ||
-			c.count > 0 && p.Entries[0].Seq != c.first {
-			t.Errorf("%s: %d entries, next %d, total %d", c.query, len(p.Entries), p.Next, p.Total)
+		assert.Equal(t, c.query+": Next", p.Next, c.next)
+		assert.Equal(t, c.query+": Total", p.Total, total)
+		if assert.Equal(t, c.query+": entries", uint64(len(p.Entries)), c.count) && c.count > 0 {
+			assert.Equal(t, c.query+": first entry", p.Entries[0].Seq, c.first)
 		}
 	}
 	if w := apitest.Call(t, s, "GET", apitest.AuditPath+"?after=1205", "", apitest.AsAdmin); w.Body.String() != `{"entries":[],"total":1205}` {
@@ -101,10 +103,16 @@ func TestEveryChangeIsAudited(t *testing.T) {
 			continue
 		}
 		e := page.Entries[0]
-		if e.Actor != "admin" || e.Role != "admin" || e.RequestID != w.Header().Get(apitest.RequestIDHeader) ||
-			e.Address != "192.0.2.1" || e.Action != c.action || c.audited != "" && e.Target != c.audited || len(e.Changes) == 0 {
-			t.Errorf("%s %s %s: %+v", c.method, c.target, c.body, e)
+		what := c.method + " " + c.target + " " + c.body
+		assert.Equal(t, what+": Actor", e.Actor, "admin")
+		assert.Equal(t, what+": Role", e.Role, "admin")
+		assert.Equal(t, what+": RequestID", e.RequestID, w.Header().Get(apitest.RequestIDHeader))
+		assert.Equal(t, what+": Address", e.Address, "192.0.2.1")
+		assert.Equal(t, what+": Action", e.Action, c.action)
+		if c.audited != "" {
+			assert.Equal(t, what+": Target", e.Target, c.audited)
 		}
+		assert.Greater(t, what+": changes", len(e.Changes), 0)
 		if again := apitest.Call(t, s, c.method, c.target, c.body, apitest.AsAdmin); c.method == "PATCH" || c.method == "PUT" {
 			if now := apitest.ReadAudit(t, s, ""); again.Code/100 != 2 || now.Total != page.Total {
 				t.Errorf("%s %s %s again: %d, %d entries", c.method, c.target, c.body, again.Code, now.Total)
@@ -166,9 +174,12 @@ func TestAuditThroughAFollower(t *testing.T) {
 		before := apitest.ReadAudit(t, p.LeaderAPI, "").Total
 		w := apitest.Call(t, p.FollowerAPI, c.method, c.target, c.body, apitest.AsAdmin, "Syllecta-Caller-Address: 198.51.100.1")
 		page := apitest.ReadAudit(t, p.LeaderAPI, fmt.Sprintf("?after=%d", before))
-		if w.Code/100 != 2 || len(page.Entries) != 1 || len(p.Follower.Proposed()) != 0 {
-			t.Fatalf("%s %s forwarded: %d %s, %+v", c.method, c.target, w.Code, w.Body, page.Entries)
+		what := c.method + " " + c.target + ", forwarded"
+		if w.Code/100 != 2 {
+			t.Fatalf("%s: status = %d, want 2xx; body: %s", what, w.Code, w.Body)
 		}
+		assert.MustEqual(t, what+": audit entries", len(page.Entries), 1)
+		assert.MustEqual(t, what+": the follower's proposals", len(p.Follower.Proposed()), 0)
 		if e := page.Entries[0]; e.RequestID != w.Header().Get(apitest.RequestIDHeader) || e.Address != "192.0.2.1" {
 			t.Errorf("%s %s forwarded: %+v", c.method, c.target, e)
 		}
@@ -228,9 +239,9 @@ func TestAuditIsVerifiedWhileTenantsAreDeleted(t *testing.T) {
 				entries[0].Target = "ten_other"
 			}
 		}}, total)
-		if (verified == nil) != (c.want == 0) || verified != nil && *verified != c.want {
-			got, _ := json.Marshal(verified)
-			t.Errorf("%s: %s entries are verified, want %d", name, got, c.want)
+		assert.Equal(t, name+": has a count of verified entries", verified != nil, c.want != 0)
+		if verified != nil {
+			assert.Equal(t, name+": verified entries", *verified, c.want)
 		}
 	}
 }

@@ -1,7 +1,6 @@
 package tenantapi_test
 
 import (
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // finishDeletions does the leader's work.
@@ -49,18 +49,21 @@ func TestDeleteRecords(t *testing.T) {
 	apitest.Ask[types.ClaimResult](t, g, "POST", "/v1/record", `{"scope":"s","key":"ann/3"}`)
 
 	plan := apitest.Ask[types.Deletion](t, g, "POST", "/v1/deletions", ann+`,"dryRun":true}`)
-	if plan.Status != "planned" || plan.Records != 2 || plan.KeptLocks != 1 || !slices.Equal(plan.Examples, []string{"ann/1", "ann/2"}) || len(g.Node.Deletions()) > 0 {
-		t.Errorf("the dry run gave %+v", plan)
-	}
+	assert.Equal(t, "dry run: Status", plan.Status, "planned")
+	assert.Equal(t, "dry run: Records", plan.Records, 2)
+	assert.Equal(t, "dry run: KeptLocks", plan.KeptLocks, 1)
+	assert.SliceEqual(t, "dry run: Examples", plan.Examples, []string{"ann/1", "ann/2"})
+	assert.Equal(t, "dry run: started deletions", len(g.Node.Deletions()), 0)
 	began := apitest.Ask[types.Deletion](t, g, "POST", "/v1/deletions", ann+"}")
 	if again := apitest.Ask[types.Deletion](t, g, "POST", "/v1/deletions", ann+"}"); began.Status != "running" || again.ID != began.ID {
 		t.Errorf("got %+v, and then %+v", began, again)
 	}
 	finishDeletions(g.Node)
 	progress := "/v1/deletions/" + began.ID
-	if done := apitest.Ask[types.Deletion](t, g, "GET", progress, ""); done.Status != "done" || done.Records != 2 || done.KeptLocks != 1 {
-		t.Errorf("got %+v", done)
-	}
+	done := apitest.Ask[types.Deletion](t, g, "GET", progress, "")
+	assert.Equal(t, "Status", done.Status, "done")
+	assert.Equal(t, "Records", done.Records, 2)
+	assert.Equal(t, "KeptLocks", done.KeptLocks, 1)
 	if log := apitest.Call(t, g.Server, "GET", apitest.AuditPath, "", apitest.AsAdmin).Body.String(); strings.Contains(log, "ann/") || !strings.Contains(log, `"records.deleted"`) {
 		t.Errorf("the audit log is %s", log)
 	}

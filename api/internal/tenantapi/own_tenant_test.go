@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestOwnTenant(t *testing.T) {
@@ -29,9 +30,10 @@ func TestOwnTenant(t *testing.T) {
 	}
 	apitest.WantBody(t, apitest.Call(t, s, "PATCH", "/v1/tenant", `{"payloadPolicy":null}`, apitest.AsTenant(key)), 200, tenant("redacted_payload")+`}`)
 	page := apitest.ReadAudit(t, s, "?after=2").Entries
-	if last := page[len(page)-1]; last.Actor != "key_a" || last.Role != "tenant" || last.Action != "tenant.update" {
-		t.Errorf("audited %+v", last)
-	}
+	last := page[len(page)-1]
+	assert.Equal(t, "audited actor", last.Actor, "key_a")
+	assert.Equal(t, "audited role", last.Role, "tenant")
+	assert.Equal(t, "audited action", last.Action, "tenant.update")
 	before := len(n.Proposed())
 	for body, kind := range map[string]*problem.Kind{
 		`{"plan":"starter"}`: problem.Forbidden, `{"status":"active"}`: problem.Forbidden, `{"monthlyClaims":1}`: problem.Forbidden, `{"name":"x"}`: problem.Forbidden,
@@ -94,9 +96,9 @@ func TestKeysGiveNoMoreThanTheyHave(t *testing.T) {
 			continue
 		}
 		var made struct{ ID, Secret string }
-		if err := json.Unmarshal(w.Body.Bytes(), &made); err != nil || w.Code != 201 || len(n.Directory().Keys(1)) != before+1 {
-			t.Fatalf("%s: %d %s", c.body, w.Code, w.Body)
-		}
+		apitest.MustHaveStatus(t, c.body, w, 201)
+		assert.MustEqual(t, c.body+": decoding error", json.Unmarshal(w.Body.Bytes(), &made), nil)
+		assert.MustEqual(t, c.body+": keys", len(n.Directory().Keys(1)), before+1)
 		if w := apitest.Call(t, s, "GET", "/livez", "", apitest.AsTenant(made.Secret)); w.Code != 200 {
 			t.Errorf("%d", w.Code)
 		}
@@ -126,7 +128,7 @@ func TestRevokingByATenantsKey(t *testing.T) {
 		t.Errorf("%q", docs)
 	}
 	w := apitest.Call(t, s, "DELETE", "/v1/keys/key_a", "", apitest.AsTenant(all))
-	if w.Code != 200 || !strings.Contains(w.Body.String(), `"revokedAt":"`) || n.Directory().Keys(2)[0].RevokedAtMs != 0 {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	apitest.CheckStatus(t, "DELETE /v1/keys/key_a", w, 200)
+	assert.Contains(t, "revoked key", w.Body.String(), `"revokedAt":"`)
+	assert.Equal(t, "RevokedAtMs of another tenant's key", n.Directory().Keys(2)[0].RevokedAtMs, 0)
 }

@@ -66,9 +66,10 @@ func TestPlans(t *testing.T) {
 	} {
 		w := apitest.Call(t, s, step.method, step.target, step.body, apitest.AsAdmin)
 		body := w.Body.String()
-		if w.Code != step.status || body != step.answer && !strings.Contains(body, `"code":"`+step.answer+`"`) {
-			t.Fatalf("%s %s %s\ngot  %d %s\nwant %d %s", step.method, step.target, step.body, w.Code, body, step.status,
-				step.answer)
+		what := step.method + " " + step.target + " " + step.body
+		apitest.MustHaveStatus(t, what, w, step.status)
+		if body != step.answer && !strings.Contains(body, `"code":"`+step.answer+`"`) {
+			t.Fatalf("%s: body = %s, want the body or code %s", what, body, step.answer)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // fetch returns the response to a GET that must succeed.
@@ -63,9 +64,10 @@ func TestAuditOfATenant(t *testing.T) {
 	apitest.Call(t, s, "PUT", "/v1/admin/plans/gold", `{}`, apitest.AsAdmin)
 	for path, as := range map[string]string{"/v1/audit": apitest.AsTenant(key), "/v1/admin/tenants/demo/audit": apitest.AsAdmin} {
 		got := fetch[types.AuditPage](t, s, path+"?order=desc&limit=2", as).Entries
-		if len(got) != 2 || got[0].TargetName != "mine" || got[0].Address == "" || got[1].Action != "tenant.update" {
-			t.Fatalf("%s: %+v", path, got)
-		}
+		assert.MustEqual(t, path+": entries", len(got), 2)
+		assert.Equal(t, path+": first entry's target", got[0].TargetName, "mine")
+		assert.NotEqual(t, path+": first entry's address", got[0].Address, "")
+		assert.Equal(t, path+": second entry's action", got[1].Action, "tenant.update")
 		if hidden := got[1].Address+got[1].Hash == ""; hidden == (as == apitest.AsAdmin) {
 			t.Errorf("%s: the admin's change is %+v", path, got[1])
 		}

@@ -1,6 +1,7 @@
 package tenantapi
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/codec"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestDefaultDays: this month by the node's clock in UTC, or that of the end that is named.
@@ -32,8 +34,10 @@ func TestDefaultDays(t *testing.T) {
 		}
 		got, p := daysOf(&in, c.now)
 		day := func(d fsm.Day) string { return time.UnixMilli(d.StartMs()).UTC().Format(time.DateOnly) }
-		if p != nil || day(got.from) != c.from || day(got.to) != c.to {
-			t.Errorf("%q at %s: %s … %s, %+v", c.query, c.now, day(got.from), day(got.to), p)
+		what := fmt.Sprintf("%q at %s", c.query, c.now)
+		if assert.Equal(t, what+": problem", p, nil) {
+			assert.Equal(t, what+": from", day(got.from), c.from)
+			assert.Equal(t, what+": to", day(got.to), c.to)
 		}
 	}
 }
