@@ -97,3 +97,21 @@ func (p Program) Check(t *testing.T, c Case, answers map[string]string) {
 		t.Errorf("got requests %q, want %q", api.Requests, c.Requests)
 	}
 }
+
+// CheckExit checks a command's exit code, and returns whether it is the wanted one. A failure shows the command's output,
+// which usually names the cause.
+func CheckExit(t *testing.T, what string, got, want int, output string) bool {
+	t.Helper()
+	if got != want {
+		t.Errorf("%s: exit code = %d, want %d\n%s", what, got, want, output)
+	}
+	return got == want
+}
+
+// MustExit is like [CheckExit], but ends the test if the exit code differs.
+func MustExit(t *testing.T, what string, got, want int, output string) {
+	t.Helper()
+	if !CheckExit(t, what, got, want, output) {
+		t.FailNow()
+	}
+}
