@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -32,7 +33,9 @@ func TestApplyTheManual(t *testing.T) {
 				t.Errorf("%s: %q is missing", script, text)
 			}
 		}
-		if t.Failed() || cmd.ProcessState.ExitCode() != code || regexp.MustCompile(`hidden|(ck|whsec)_\S{20}`).Match(out) {
+		assert.Equal(t, script+": exit code", cmd.ProcessState.ExitCode(), code)
+		assert.Equal(t, script+": secret in the output", string(regexp.MustCompile(`hidden|(ck|whsec)_\S{20}`).Find(out)), "")
+		if t.Failed() {
 			t.Fatalf("%s: %s\n%s", script, cmd.ProcessState, out)
 		}
 		return string(out)

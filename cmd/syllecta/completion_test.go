@@ -1,11 +1,13 @@
 package main
 
 import (
+	"fmt"
 	"net"
 	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestNamesComplete(t *testing.T) {
@@ -69,9 +71,8 @@ func TestCompletionUsesTheFlags(t *testing.T) {
 	api := clitest.NewAdminAPI(t, clitest.CannedAnswers)
 	token := clitest.WriteFile(t, clitest.Token, 0o600)
 	offers, _ := program.Complete(t, nil, "key", "list", "--server", api.URL, "--admin-token-file", token, "--tenant", "")
-	if len(offers) != 2 || len(api.Tokens) != 1 || api.Tokens[0] != "Bearer "+clitest.Token {
-		t.Errorf("got %q with tokens %q", offers, api.Tokens)
-	}
+	assert.Equal(t, fmt.Sprintf("number of offers in %q", offers), len(offers), 2)
+	assert.SliceEqual(t, "tokens", api.Tokens, []string{"Bearer " + clitest.Token})
 }
 
 // TestCompletionIsSilentOnErrors presses Tab where nothing can be found: there is no room for an error there.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -82,9 +83,8 @@ func TestTokenSources(t *testing.T) {
 		api := clitest.NewAdminAPI(t, clitest.CannedAnswers)
 		args := append([]string{"tenant", "list", "--server", api.URL}, c.args...)
 		_, errText, code := program.Run(t, c.env, args...)
-		if code != cli.ExitOK || len(api.Tokens) != 1 || api.Tokens[0] != "Bearer "+c.want {
-			t.Errorf("%s: got %q (exit code %d, %s), want %q", name, api.Tokens, code, errText, c.want)
-		}
+		clitest.CheckExit(t, name, code, cli.ExitOK, errText)
+		assert.SliceEqual(t, name+": tokens", api.Tokens, []string{"Bearer " + c.want})
 	}
 	if _, _, code := program.Run(t, nil, "tenant", "list"); code != cli.ExitNotAuthorised {
 		t.Errorf("no token: got exit code %d, want %d", code, cli.ExitNotAuthorised)

@@ -1,12 +1,14 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestDeletionVerbs(t *testing.T) {
@@ -46,8 +48,8 @@ func TestDeletionVerbs(t *testing.T) {
 	} {
 		api := clitest.NewAdminAPI(t, answers)
 		out, errText, code := program.Run(t, api.Env(), strings.Fields(c.args)...)
-		if code != c.code || !strings.Contains(out+errText, c.words) || len(api.Requests) != c.requests {
-			t.Errorf("%s: exit code %d after %q:\n%s%s", c.args, code, api.Requests, out, errText)
-		}
+		clitest.CheckExit(t, c.args, code, c.code, out+errText)
+		assert.Contains(t, c.args+": output", out+errText, c.words)
+		assert.Equal(t, fmt.Sprintf("%s: number of requests in %q", c.args, api.Requests), len(api.Requests), c.requests)
 	}
 }

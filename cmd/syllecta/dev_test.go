@@ -26,6 +26,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/dev"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -179,12 +180,17 @@ func TestDevReady(t *testing.T) {
 	}
 	p := startDev(t, fmt.Sprintf("--port=%d", base))
 	r := p.ready
-	if len(r.Nodes) != 3 || r.Tenant != "demo" || !strings.HasPrefix(r.APIKey, "ck_") || !strings.Contains(r.Backoffice, "/backoffice/in/") || !r.Temporary {
-		t.Errorf("got %+v", r)
-	}
+	assert.Equal(t, "nodes", len(r.Nodes), 3)
+	assert.Equal(t, "tenant", r.Tenant, "demo")
+	assert.HasPrefix(t, "API key", r.APIKey, "ck_")
+	assert.Contains(t, "backoffice link", r.Backoffice, "/backoffice/in/")
+	assert.Equal(t, "temporary", r.Temporary, true)
 	f := r.SelfCheck.Failover
-	if !r.SelfCheck.OK || f == nil || !f.RecordKept || f.Killed == f.Leader || f.GapSeconds <= 0 {
-		t.Errorf("self-check: got %+v and %+v", r.SelfCheck, f)
+	assert.Equal(t, fmt.Sprintf("self-check %+v: OK", r.SelfCheck), r.SelfCheck.OK, true)
+	if assert.NotEqual(t, "failover", f, nil) {
+		assert.Equal(t, "record kept in the failover", f.RecordKept, true)
+		assert.NotEqual(t, "leader after the failover", f.Leader, f.Killed)
+		assert.Greater(t, "seconds of the failover", f.GapSeconds, 0)
 	}
 	leaders := 0
 	for i, n := range r.Nodes {
@@ -268,8 +274,10 @@ func claimWithoutRedirect(t *testing.T, r dev.Ready) {
 	}
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusOK || !bytes.Contains(text, []byte(`"locked":true`)) {
-		t.Errorf("a claim at %s: got %s, %s, %v; %+v", r.URLs.API, resp.Status, text, err, r.Nodes)
+	what := fmt.Sprintf("a claim at %s among %+v", r.URLs.API, r.Nodes)
+	if assert.NoError(t, what, err) {
+		assert.Equal(t, what+": status", resp.StatusCode, http.StatusOK)
+		assert.Contains(t, what+": body", string(text), `"locked":true`)
 	}
 }
 
@@ -360,9 +368,10 @@ func TestDevHealsAndKeepsData(t *testing.T) {
 		t.Fatal(err)
 	}
 	e := p.event("exited", victim.Name)
-	if e.PID != victim.PID || *e.Running != 2 || !strings.Contains(e.Message, "2 of 3") {
-		t.Errorf("got %+v", e)
+	if assert.Equal(t, "PID that exited", e.PID, victim.PID) {
+		assert.Equal(t, "running nodes", *e.Running, 2)
 	}
+	assert.Contains(t, "message", e.Message, "2 of 3")
 	if e := p.event("ready", victim.Name); e.PID == victim.PID || *e.Running != 3 {
 		t.Errorf("got %+v", e)
 	}
@@ -376,9 +385,9 @@ func TestDevHealsAndKeepsData(t *testing.T) {
 		t.Errorf("second run: got %+v", again.ready)
 	}
 	found, err := connect(&again.ready).Record(t.Context(), types.RecordQuery{Scope: saved.Scope, Key: saved.Key})
-	if err != nil || found.Record == nil || string(found.Record.Body) != string(saved.Body) {
-		t.Errorf("the first run's record: got %+v, %v", found, err)
-	}
+	assert.Must(t, err)
+	assert.MustNotEqual(t, "the first run's record", found.Record, nil)
+	assert.Equal(t, "body of the first run's record", string(found.Record.Body), string(saved.Body))
 }
 
 func TestDevChoosesFreePorts(t *testing.T) {
@@ -453,9 +462,13 @@ func TestDevPortInUse(t *testing.T) {
 		cancel()
 		want := fmt.Sprintf("syllecta: port %d is already in use (%s); choose another base port with --port\n", taken, c.use)
 		var exit *exec.ExitError
-		if !errors.As(err, &exit) || exit.ExitCode() != cli.ExitFailure || string(out) != want {
-			t.Errorf("%s %s: got %v, %q, want %q", c.network, c.use, err, out, want)
+		what := c.network + " " + c.use
+		if !errors.As(err, &exit) {
+			t.Errorf("%s: got %v and %q, want an exit error", what, err, out)
+			continue
 		}
+		assert.Equal(t, what+": exit code", exit.ExitCode(), cli.ExitFailure)
+		assert.Equal(t, what+": output", string(out), want)
 	}
 }
 

@@ -11,15 +11,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestGenerateSystemd(t *testing.T) {
 	t.Parallel()
 	out, errText, code := program.Run(t, nil, "generate", "systemd")
 	packaged, err := os.ReadFile("packaging/syllecta.service")
-	if err != nil || code != cli.ExitOK || errText != "" || out != string(packaged) {
-		t.Errorf("exit code %d, %q, %v: the unit is not that of the package", code, errText, err)
+	clitest.CheckExit(t, "generate systemd", code, cli.ExitOK, errText)
+	assert.Equal(t, "stderr", errText, "")
+	if assert.NoError(t, "reading the packaged unit", err) {
+		assert.Equal(t, "the unit", out, string(packaged))
 	}
 }
 
@@ -42,10 +46,14 @@ func TestUnitIsInStep(t *testing.T) {
 			t.Errorf("%s: %v", file, err)
 			continue
 		}
-		if len(l.Unknown) > 0 || l.Cluster.DataDir != "/var/lib/syllecta" || !strings.HasSuffix(l.Cluster.HTTPURL, "://"+host+":4000") ||
-			l.Cluster.RaftAdvertise != host+":4100" || l.Cluster.GossipAdvertise != host+":4200" || l.AllowPublicPlaintext {
-			t.Errorf("%s: got %+v", file, l)
+		if len(l.Unknown) > 0 {
+			t.Errorf("%s: unknown settings = %v, want none", file, l.Unknown)
 		}
+		assert.Equal(t, file+": DataDir", l.Cluster.DataDir, "/var/lib/syllecta")
+		assert.HasSuffix(t, file+": HTTPURL", l.Cluster.HTTPURL, "://"+host+":4000")
+		assert.Equal(t, file+": RaftAdvertise", l.Cluster.RaftAdvertise, host+":4100")
+		assert.Equal(t, file+": GossipAdvertise", l.Cluster.GossipAdvertise, host+":4200")
+		assert.Equal(t, file+": AllowPublicPlaintext", l.AllowPublicPlaintext, false)
 	}
 	for _, line := range []string{"RestartPreventExitStatus=2 8\n", "Type=notify\n", "NoNewPrivileges=yes\n"} {
 		if !strings.Contains(unitFile, line) {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"strings"
 	"sync"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -40,9 +42,11 @@ func TestUsageErrors(t *testing.T) {
 		{"dev", "--raft-multiplier=0"}, {"server", "--data-dir="}, {"tenant", "create", "x", "--monthly-claims=-1"},
 	} {
 		out, errText, code := program.Run(t, map[string]string{"SYLLECTA_ADMIN_TOKEN": clitest.Token}, args...)
-		if code != cli.ExitUsage || out != "" || strings.Count(errText, "\n") != 1 || !strings.HasPrefix(errText, "syllecta: ") {
-			t.Errorf("%v: got exit code %d, stdout %q, stderr %q", args, code, out, errText)
-		}
+		what := strings.Join(args, " ")
+		clitest.CheckExit(t, what, code, cli.ExitUsage, errText)
+		assert.Equal(t, what+": stdout", out, "")
+		assert.Equal(t, fmt.Sprintf("%s: lines in %q", what, errText), strings.Count(errText, "\n"), 1)
+		assert.HasPrefix(t, what+": stderr", errText, "syllecta: ")
 	}
 	if _, errText, _ := program.Run(t, nil, "tenant", "creat"); !strings.Contains(errText, "did you mean create?") {
 		t.Errorf("got %q, want a suggestion", errText)
@@ -99,8 +103,9 @@ func TestHelp(t *testing.T) {
 		out, _, code := program.Run(t, nil, append(args, "--help")...)
 		_, examples, _ := strings.Cut(out, "Examples:\n")
 		examples, _, _ = strings.Cut(examples, "\n\n")
-		if n := strings.Count(examples, "  syllecta "); code != cli.ExitOK || n < 2 || n > 3 {
-			t.Errorf("%v: exit code %d, %d examples in\n%s", args, code, n, out)
+		clitest.CheckExit(t, fmt.Sprint(args), code, cli.ExitOK, out)
+		if n := strings.Count(examples, "  syllecta "); n < 2 || n > 3 {
+			t.Errorf("%v: got %d examples, want 2 or 3 in\n%s", args, n, out)
 		}
 	}
 	out, _, _ := program.Run(t, nil, "--help")
@@ -113,9 +118,9 @@ func TestCompletionScripts(t *testing.T) {
 	t.Parallel()
 	for _, shell := range []string{"bash", "zsh", "fish", "powershell"} {
 		out, errText, code := program.Run(t, nil, "completion", shell)
-		if code != cli.ExitOK || errText != "" || !strings.Contains(out, "syllecta") {
-			t.Errorf("%s: exit code %d, %q, %d bytes", shell, code, errText, len(out))
-		}
+		assert.Equal(t, shell+": exit code", code, cli.ExitOK)
+		assert.Equal(t, shell+": stderr", errText, "")
+		assert.Contains(t, shell+": script", out, "syllecta")
 	}
 }
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"cmp"
+	"fmt"
 	"go/ast"
 	"os"
 	"path"
@@ -12,7 +13,9 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/docs"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestManualPrintsPages(t *testing.T) {
@@ -32,14 +35,18 @@ func TestManualPrintsPages(t *testing.T) {
 	}
 	for link, page := range links {
 		want, err := os.ReadFile("../../docs/" + page)
-		if got, errText, code := program.Run(t, nil, "manual", link); err != nil || code != cli.ExitOK || got != string(want) {
-			t.Errorf("%s does not print %s (%v): exit code %d, %s", link, page, err, code, errText)
+		got, errText, code := program.Run(t, nil, "manual", link)
+		clitest.CheckExit(t, link, code, cli.ExitOK, errText)
+		if assert.NoError(t, link, err) && got != string(want) {
+			t.Errorf("%s prints %.80q, want the page %s", link, got, page)
 		}
 	}
 	for _, link := range []string{"", "full.md", "tasks", "../api/client/README.md"} {
-		if out, errText, code := program.Run(t, nil, "manual", link); code != cli.ExitUsage || out != "" || !strings.Contains(errText, "list the pages") {
-			t.Errorf("%q: exit code %d, %s", link, code, errText)
-		}
+		out, errText, code := program.Run(t, nil, "manual", link)
+		what := fmt.Sprintf("manual %q", link)
+		clitest.CheckExit(t, what, code, cli.ExitUsage, errText)
+		assert.Equal(t, what+": stdout", out, "")
+		assert.Contains(t, what+": stderr", errText, "list the pages")
 	}
 }
 
@@ -110,8 +117,10 @@ func TestPointersOpen(t *testing.T) {
 			if command == "" && !isURL && !forRunbook {
 				t.Errorf("%s names %s without the command syllecta manual", file, link)
 			}
-			if page, errText, code := program.Run(t, nil, "manual", link); code != cli.ExitOK || anchor != "" && !hasAnchor(page, anchor) {
-				t.Errorf("%s: %s does not open: %s", file, m[0], errText)
+			page, errText, code := program.Run(t, nil, "manual", link)
+			clitest.CheckExit(t, file+": "+m[0], code, cli.ExitOK, errText)
+			if anchor != "" && !hasAnchor(page, anchor) {
+				t.Errorf("%s: %s: the page lacks the anchor %s", file, m[0], anchor)
 			}
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -28,8 +29,9 @@ func TestRootLeavesNoFilesInAnotherUsersDirectory(t *testing.T) {
 		n.check(filepath.WalkDir(n.dir, func(path string, entry fs.DirEntry, err error) error {
 			n.check(err)
 			info, err := entry.Info()
-			if err == nil && info.Sys().(*syscall.Stat_t).Uid != nodeUser && entry.Name() != "log" && entry.Name() != "ca.key" {
-				t.Fatalf("%s leaves %s to root", after, path)
+			mayBelongToRoot := entry.Name() == "log" || entry.Name() == "ca.key"
+			if err == nil && !mayBelongToRoot {
+				assert.MustEqual(t, "owner of "+path+" after "+after, info.Sys().(*syscall.Stat_t).Uid, nodeUser)
 			}
 			return err
 		}))

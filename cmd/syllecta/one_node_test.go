@@ -15,6 +15,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -117,9 +118,10 @@ func TestOneNodeIsOneCommand(t *testing.T) {
 	stop()
 
 	stop = n.start(n.example, "ready to use")
-	if keys, err := admin.Keys(ctx); err != nil || len(keys.Keys) != 1 || secrets() != first {
-		t.Errorf("the second start has changed a secret: %+v, %v", keys, err)
+	if keys, err := admin.Keys(ctx); assert.NoError(t, "listing the keys", err) {
+		assert.Equal(t, "keys after the second start", len(keys.Keys), 1)
 	}
+	assert.Equal(t, "secrets after the second start", secrets(), first)
 	_, err = admin.TestSource(ctx, source.ID) // signs and verifies with the secret that the first start encrypted
 	n.check(err)
 	claim, err := http.NewRequest(http.MethodPost, n.url+"/v1/record", strings.NewReader(`{"scope":"orders","key":"1"}`))

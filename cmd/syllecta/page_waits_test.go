@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestSearchesWaitForTheRateLimit(t *testing.T) {
@@ -38,10 +40,11 @@ func TestSearchesWaitForTheRateLimit(t *testing.T) {
 			})
 			environ := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
 			out, errText, code := program.Run(t, environ, strings.Fields(args+" --tenant shop --json")...)
-			if complete := strings.Contains(out, "first") && strings.Contains(out, "second"); code != c.code || complete != (code == cli.ExitOK) ||
-				requests.Load() != c.requests {
-				t.Errorf("%s with %d refusals: exit code %d after %d requests\n%s%s", args, c.refusals, code, requests.Load(), out, errText)
-			}
+			what := fmt.Sprintf("%s with %d refusals", args, c.refusals)
+			clitest.CheckExit(t, what, code, c.code, out+errText)
+			complete := strings.Contains(out, "first") && strings.Contains(out, "second")
+			assert.Equal(t, fmt.Sprintf("%s: both pages are in %q", what, out), complete, code == cli.ExitOK)
+			assert.Equal(t, what+": requests", requests.Load(), c.requests)
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/crypto/x509roots/fallback/bundle"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestPrivateCAKeepsPublicRoots runs each case in a process of its own, because a process loads its roots once.
@@ -46,7 +48,7 @@ func TestPrivateCAKeepsPublicRoots(t *testing.T) {
 		cert, err := x509.ParseCertificate(root.Certificate)
 		public = public || err == nil && trusted(cert)
 	}
-	if private := trusted(store.Certificate()); !private || public != (system == "image") || os.Getenv("GODEBUG") != "" {
-		t.Errorf("the private CA is trusted: %t, public roots: %t; GODEBUG=%s", private, public, os.Getenv("GODEBUG"))
-	}
+	assert.Equal(t, "the private CA is trusted", trusted(store.Certificate()), true)
+	assert.Equal(t, "public roots are trusted", public, system == "image")
+	assert.Equal(t, "GODEBUG", os.Getenv("GODEBUG"), "")
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -49,9 +50,9 @@ func TestServerUsage(t *testing.T) {
 		t.Errorf("exit code %d, %q, want %q", code, errText, want)
 	}
 	out, _, code := program.Run(t, nil, "server", "--help")
-	if code != cli.ExitOK || !strings.Contains(out, "--raft-multiplier factor") || strings.Contains(out, "exit-with-stdin") {
-		t.Errorf("exit code %d, got\n%s", code, out)
-	}
+	clitest.CheckExit(t, "server --help", code, cli.ExitOK, out)
+	assert.Contains(t, "help", out, "--raft-multiplier factor")
+	assert.Lacks(t, "help", out, "exit-with-stdin")
 	for _, size := range []int{api.MinAdminTokenBytes - 1, api.MinAdminTokenBytes} {
 		if _, err := cli.ReadAdminToken(clitest.WriteFile(t, strings.Repeat("x", size), 0o600)); (err == nil) != (size == api.MinAdminTokenBytes) {
 			t.Errorf("an admin token of %d bytes: %v; the API wants at least %d", size, err, api.MinAdminTokenBytes)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -10,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -37,16 +40,17 @@ func TestEverythingHasOneVersion(t *testing.T) {
 func TestVersionVerb(t *testing.T) {
 	t.Parallel()
 	out, _, code := program.Run(t, nil, "version")
-	if code != cli.ExitOK || !strings.HasPrefix(out, "syllecta "+version+" ") || strings.Count(out, "\n") != 1 {
-		t.Errorf("got exit code %d, %q", code, out)
-	}
+	clitest.CheckExit(t, "version", code, cli.ExitOK, out)
+	assert.HasPrefix(t, "stdout", out, "syllecta "+version+" ")
+	assert.Equal(t, fmt.Sprintf("lines in %q", out), strings.Count(out, "\n"), 1)
 	if flag, _, code := program.Run(t, nil, "--version"); code != cli.ExitOK || flag != out {
 		t.Errorf("--version: got exit code %d, %q", code, flag)
 	}
 	out, _, code = program.Run(t, nil, "version", "--json")
 	var b build
-	if err := json.Unmarshal([]byte(out), &b); err != nil || code != cli.ExitOK || b != thisBuild() {
-		t.Errorf("got exit code %d, %q (%v)", code, out, err)
+	clitest.CheckExit(t, "version --json", code, cli.ExitOK, out)
+	if assert.NoError(t, "decoding "+out, json.Unmarshal([]byte(out), &b)) {
+		assert.Equal(t, "build", b, thisBuild())
 	}
 	b = build{Version: "1.0.0", Commit: "0123456789abcdef", Modified: true, Go: "go1.26", Platform: "linux/amd64"}
 	if want := "syllecta 1.0.0 commit 0123456789ab (modified) go1.26 linux/amd64"; b.String() != want {
