@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestEqualSettingsCompareByMeaning(t *testing.T) {
@@ -44,9 +45,13 @@ func TestEqualSettingsCompareByMeaning(t *testing.T) {
 		for _, u := range cluster.UnequalSettings(nodes) {
 			got += u.Name + " " + u.Values[0].Value + " " + u.Values[1].Value
 		}
-		if !strings.HasPrefix(got, c.want) || (got == "") != (c.want == "") || len(got) > 2*maxEqualBytes {
-			t.Errorf("%q and %q: got %q, want %q", c.one, c.other, got, c.want)
+		what := fmt.Sprintf("difference between %q and %q", c.one, c.other)
+		if c.want == "" {
+			assert.Equal(t, what, got, "")
+		} else {
+			assert.HasPrefix(t, what, got, c.want)
 		}
+		assert.AtMost(t, what+": bytes", len(got), 2*maxEqualBytes)
 		if nodes[1].Reachable = false; len(cluster.UnequalSettings(nodes)) > 0 {
 			t.Errorf("%q: a node that is down counts", c.one)
 		}

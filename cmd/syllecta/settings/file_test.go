@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -31,8 +32,9 @@ func TestOutsizedFileIsRefusedCheaply(t *testing.T) {
 		runtime.ReadMemStats(&before)
 		_, err := load(t, nil, nil, c.file)
 		runtime.ReadMemStats(&after)
-		if took := (after.TotalAlloc - before.TotalAlloc) >> 20; took > 16 || err == nil || !strings.Contains(err.Error(), c.want) || len(err.Error()) > 1_000 {
-			t.Errorf("%s: %d MiB for %.200v", name, took, err)
+		assert.AtMost(t, name+": allocated MiB", (after.TotalAlloc-before.TotalAlloc)>>20, 16)
+		if assert.NotEqual(t, name+": error", err, nil) && assert.AtMost(t, name+": bytes of the error", len(err.Error()), 1_000) {
+			assert.Contains(t, name+": error", err.Error(), c.want)
 		}
 	}
 }

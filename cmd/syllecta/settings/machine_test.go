@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestDefaultsOfTheService(t *testing.T) {
@@ -47,8 +49,9 @@ func TestDefaultsOfTheService(t *testing.T) {
 		m := machine{func() (string, error) { return c.host, nil }, dir, filepath.Join(dir, "upgraded")}
 		n, err := m.load(new(pflag.FlagSet), []string{serviceVariable + "=1", c.variable}, filepath.Join(dir, "settings"))
 		got := n.Cluster.NodeID + " " + n.Cluster.RaftAdvertise + " " + strings.Replace(n.Cluster.DataDir, dir, "DIR", 1)
-		if overridden := strings.Join(slices.Sorted(maps.Keys(n.Overridden)), " "); err != nil || got != c.want || overridden != c.overridden {
-			t.Errorf("%s: got %q, overridden %q, %v; want %q, overridden %q", name, got, overridden, err, c.want, c.overridden)
+		if assert.NoError(t, name, err) {
+			assert.Equal(t, name+": node ID, Raft address and data directory", got, c.want)
+			assert.Equal(t, name+": overridden", strings.Join(slices.Sorted(maps.Keys(n.Overridden)), " "), c.overridden)
 		}
 	}
 }

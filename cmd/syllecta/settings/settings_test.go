@@ -18,6 +18,7 @@ import (
 	"github.com/syllecta/syllecta/api/spelling"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // load reads settings from a command line, an environment and the text of a file ("" for none). The data directory,
@@ -81,9 +82,11 @@ func TestBehindAProxy(t *testing.T) {
 	flags := []string{"--public-url=https://shop.example", "--trusted-proxies=10.0.0.5, fd00::/8"}
 	for file, want := range map[string]api.FollowerMode{"": "forward", `followers = "forward"`: "forward", `followers = "redirect"`: "redirect"} {
 		got, err := load(t, flags, nil, file)
-		if err != nil || got.API.Followers != want || got.API.RedirectIfUnreachable != (file == "") ||
-			fmt.Sprint(got.API.TrustedProxies) != "[10.0.0.5/32 fd00::/8]" {
-			t.Errorf("%q: followers %s, proxies %v, %v", file, got.API.Followers, got.API.TrustedProxies, err)
+		what := fmt.Sprintf("file %q", file)
+		if assert.NoError(t, what, err) {
+			assert.Equal(t, what+": Followers", got.API.Followers, want)
+			assert.Equal(t, what+": RedirectIfUnreachable", got.API.RedirectIfUnreachable, file == "")
+			assert.Equal(t, what+": TrustedProxies", fmt.Sprint(got.API.TrustedProxies), "[10.0.0.5/32 fd00::/8]")
 		}
 	}
 }
@@ -162,17 +165,18 @@ func TestLists(t *testing.T) {
 func TestBooleanFlagNeedsNoValue(t *testing.T) {
 	t.Parallel()
 	got, err := load(t, []string{"--allow-public-plaintext", "--raft-addr=10.0.0.1:4100"}, nil, "")
-	if err != nil || !got.AllowPublicPlaintext || got.Cluster.RaftAddr != "10.0.0.1:4100" {
-		t.Errorf("got %+v, %v", got, err)
-	}
+	assert.Must(t, err)
+	assert.Equal(t, "AllowPublicPlaintext", got.AllowPublicPlaintext, true)
+	assert.Equal(t, "RaftAddr", got.Cluster.RaftAddr, "10.0.0.1:4100")
 }
 
 func TestFileValuesOfAllTypes(t *testing.T) {
 	t.Parallel()
 	got, err := load(t, nil, nil, "allow_public_plaintext = true\nstore_deadline = \"2s\"\nmax_connections = 5\n")
-	if err != nil || !got.AllowPublicPlaintext || got.Cluster.StoreDeadline != 2*time.Second || got.API.MaxConnections != 5 {
-		t.Errorf("got %+v, %v", got, err)
-	}
+	assert.Must(t, err)
+	assert.Equal(t, "AllowPublicPlaintext", got.AllowPublicPlaintext, true)
+	assert.Equal(t, "StoreDeadline", got.Cluster.StoreDeadline, 2*time.Second)
+	assert.Equal(t, "MaxConnections", got.API.MaxConnections, 5)
 }
 
 // badValues has a refused value for every setting. Those of the second group are allowed by themselves.
@@ -344,8 +348,9 @@ func TestBadValues(t *testing.T) {
 // refused checks that the error names the setting as it was spelled, in one line.
 func refused(t *testing.T, err error, spelled string) {
 	t.Helper()
-	if err == nil || !strings.HasPrefix(err.Error(), spelled) || strings.Contains(err.Error(), "\n") {
-		t.Errorf("got error %v, want one that begins with %q", err, spelled)
+	if assert.NotEqual(t, spelled+": error", err, nil) {
+		assert.HasPrefix(t, "error", err.Error(), spelled)
+		assert.Lacks(t, "error", err.Error(), "\n")
 	}
 }
 
@@ -424,11 +429,12 @@ func TestForming(t *testing.T) {
 	t.Parallel()
 	for _, c := range forming {
 		got, err := load(t, c.args, nil, "")
-		if c.want == "" && (err != nil || got.Cluster.BootstrapExpect != c.expect) {
-			t.Errorf("%v: got %d, %v; want %d", c.args, got.Cluster.BootstrapExpect, err, c.expect)
+		what := fmt.Sprint(c.args)
+		if c.want == "" && assert.NoError(t, what, err) {
+			assert.Equal(t, what+": BootstrapExpect", got.Cluster.BootstrapExpect, c.expect)
 		}
-		if c.want != "" && (err == nil || err.Error() != c.want) {
-			t.Errorf("%v: got  %v\nwant %s", c.args, err, c.want)
+		if c.want != "" && assert.NotEqual(t, what+": error", err, nil) {
+			assert.Equal(t, what+": error", err.Error(), c.want)
 		}
 	}
 }
@@ -564,8 +570,9 @@ func TestCallbackLists(t *testing.T) {
 		"file":        {file: `callback_allow_cidr = ["10.1.0.0/16", "::1/128"]` + "\ncallback_ports = [443, 8443]\n"},
 	} {
 		got, err := load(t, c.args, c.env, c.file)
-		if err != nil || !slices.Equal(got.CallbackAllowCIDR, ranges) || !slices.Equal(got.CallbackPorts, ports) {
-			t.Errorf("%s: got %v and %v, %v", name, got.CallbackAllowCIDR, got.CallbackPorts, err)
+		if assert.NoError(t, name, err) {
+			assert.SliceEqual(t, name+": CallbackAllowCIDR", got.CallbackAllowCIDR, ranges)
+			assert.SliceEqual(t, name+": CallbackPorts", got.CallbackPorts, ports)
 		}
 	}
 }
