@@ -105,12 +105,13 @@ func TestSpoolKeepsNothingReadable(t *testing.T) {
 	assert.MustGet(io.ReadAll(f))
 	assert.MustGet(f.Seek(0, io.SeekStart))
 	kept := assert.MustGet(io.ReadAll(io.NewSectionReader(f.source.(*spool).file, 0, 1<<20)))
-	if names := assert.MustGet(os.ReadDir(dir)); len(names) > 0 || len(kept) < len(content) || bytes.Contains(kept, []byte("marker")) {
-		t.Errorf("files %v, %d bytes, readable: %t", names, len(kept), bytes.Contains(kept, []byte("marker")))
-	}
+	assert.SliceEqual(t, "files in the spool's directory", assert.MustGet(os.ReadDir(dir)), nil)
+	assert.AtLeast(t, "bytes in the spool", len(kept), len(content))
+	assert.Equal(t, "the spool is readable", bytes.Contains(kept, []byte("marker")), false)
 	_, err := Open(t.Context(), StandardInput, Options{Stdin: bytes.NewReader(content), SpoolDir: filepath.Join(dir, "none")})
-	if err == nil || !strings.Contains(err.Error(), "TMPDIR") || errors.Is(err, ErrNotFound) {
-		t.Errorf("without a directory for the spool: %v", err)
+	assert.ErrorContains(t, err, "TMPDIR")
+	if errors.Is(err, ErrNotFound) {
+		t.Errorf("without a directory for the spool: got %v, want an error other than ErrNotFound", err)
 	}
 }
 
@@ -200,8 +201,9 @@ func TestKeyFiles(t *testing.T) {
 		"each recipient separately":       errorOf(ParseRecipients([]string{public + "\n" + public})),
 		"cannot combine post-quantum":     errorOf(ParseRecipients([]string{public, hybrid})),
 	} {
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), secret[16:40]) {
-			t.Errorf("want %q, got %v", want, err)
+		if assert.NotEqual(t, want+": error", err, nil) {
+			assert.Contains(t, "error", err.Error(), want)
+			assert.Lacks(t, want+": error", err.Error(), secret[16:40])
 		}
 	}
 }
