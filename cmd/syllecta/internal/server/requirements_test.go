@@ -2,11 +2,12 @@ package server
 
 import (
 	"bytes"
+	"fmt"
 	"log/slog"
-	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestConnectionsFitTheOpenFiles(t *testing.T) {
@@ -16,8 +17,13 @@ func TestConnectionsFitTheOpenFiles(t *testing.T) {
 	} {
 		var log bytes.Buffer
 		got, err := fitConnections(c.wanted, c.limit, slog.New(slog.NewTextHandler(&log, nil)))
-		if got != c.want || (err != nil) != (c.want == 0) || strings.Contains(log.String(), "ulimit") != (0 < got && got < c.wanted) {
-			t.Errorf("%+v: %d, %v, %s", c, got, err, log.String())
+		what := fmt.Sprintf("%d wanted with a limit of %d", c.wanted, c.limit)
+		assert.Equal(t, what+": connections", got, c.want)
+		assert.Equal(t, fmt.Sprintf("%s: refused (%v)", what, err), err != nil, c.want == 0)
+		if 0 < got && got < c.wanted {
+			assert.Contains(t, what+": log", log.String(), "ulimit")
+		} else {
+			assert.Lacks(t, what+": log", log.String(), "ulimit")
 		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func write(t *testing.T, path, content string) {
@@ -104,15 +105,16 @@ func TestSecureHTTP(t *testing.T) {
 		t.Errorf("a leader's certificate is not trusted: %v", err)
 	}
 	families, err := registry.Gather()
-	if err != nil || len(families) != 1 || families[0].GetMetric()[0].GetGauge().GetValue() != float64(pair.Leaf.NotAfter.Unix()) {
-		t.Errorf("got %v, %v", families, err)
+	if assert.NoError(t, "gathering metrics", err) && assert.Equal(t, "metric families", len(families), 1) {
+		assert.Equal(t, "the certificate's expiry", families[0].GetMetric()[0].GetGauge().GetValue(), float64(pair.Leaf.NotAfter.Unix()))
 	}
 	if log.Len() > 0 {
 		t.Errorf("logged %s", log.String())
 	}
 	plain := settings.Node{}
-	if err := secureHTTP(&plain, new(reloads)); err != nil || plain.API.TLS != nil || plain.API.ForwardRoots != nil {
-		t.Errorf("without files: %+v, %v", plain, err)
+	if assert.NoError(t, "without files", secureHTTP(&plain, new(reloads))) {
+		assert.Equal(t, "TLS without files", plain.API.TLS, nil)
+		assert.Equal(t, "ForwardRoots is set without files", plain.API.ForwardRoots != nil, false)
 	}
 	for _, name := range []string{"http.key", "ca.pem"} {
 		s := httpsSettings(t)
@@ -152,10 +154,9 @@ func TestVaultFollowsItsFile(t *testing.T) {
 				t.Errorf("got %q, %v; want %q", id, ok, c.want)
 			}
 		}
-		if said := log.String(); strings.Contains(said, "kek_1:x") || !strings.Contains(said, "line 1: the key kek_1") ||
-			!strings.Contains(said, "the old one stays in use") {
-			t.Errorf("the log says %s", said)
-		}
+		said := log.String()
+		assert.Lacks(t, "log", said, "kek_1:x")
+		assert.Contains(t, "log", said, "line 1: the key kek_1", "the old one stays in use")
 	})
 }
 
