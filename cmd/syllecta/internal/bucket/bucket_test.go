@@ -16,6 +16,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // store is a mock of S3 with the bucket "backups". It has one upload at a time.
@@ -133,8 +135,11 @@ func TestParse(t *testing.T) {
 		"s3://id:secret@backups/p": "", "s3://id:sec/secret@backups": "", "s3://host:9000/backups": "", "s3://backups/p?key=secret": "",
 	} {
 		got, err := Parse(text)
-		if (err != nil) != (want == "") || err == nil && got.String() != want || err != nil && strings.Contains(err.Error(), "secret") {
-			t.Errorf("%s: %v, %v", text, got, err)
+		if want != "" && assert.NoError(t, text, err) {
+			assert.Equal(t, text, got.String(), want)
+		}
+		if want == "" && assert.NotEqual(t, text+": error", err, nil) {
+			assert.Lacks(t, text+": error", err.Error(), "secret")
 		}
 	}
 }
@@ -154,16 +159,18 @@ func TestObjects(t *testing.T) {
 		}
 		for range 2 {
 			got, err := io.ReadAll(r)
-			if _, seekErr := r.Seek(0, io.SeekStart); err != nil || seekErr != nil || string(got) != text || size != want[text] {
-				t.Errorf("%s: %q of %d bytes, %v, %v", text, got, size, err, seekErr)
-			}
+			assert.NoError(t, text+": read", err)
+			assert.Equal(t, text+": content", string(got), text)
+			assert.Equal(t, text+": size", size, want[text])
+			_, err = r.Seek(0, io.SeekStart)
+			assert.NoError(t, text+": seek", err)
 		}
 		if err := b.Put(t.Context(), text, writing("x"+text[1:], nil)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := io.ReadAll(r); err == nil || !strings.Contains(err.Error(), "replaced") || r.Close() != nil {
-			t.Errorf("reading again what was replaced: %v", err)
-		}
+		_, err = io.ReadAll(r)
+		assert.ErrorContains(t, err, "replaced")
+		assert.NoError(t, text+": close", r.Close())
 	}
 	delete(want, "1")
 	if err := b.Delete(t.Context(), "1"); err != nil {
@@ -216,9 +223,12 @@ func TestBrokenUploadLeavesNothing(t *testing.T) {
 			return nil
 		}))
 		cancel()
-		if objects, uploading, _ := s.state(); err == nil || !strings.Contains(err.Error(), c.want) || len(objects) > 0 || uploading {
-			t.Errorf("%s: %v; the store has %v, and an open upload: %t", c.name, err, objects, uploading)
+		if assert.NotEqual(t, c.name+": error", err, nil) {
+			assert.Contains(t, c.name+": error", err.Error(), c.want)
 		}
+		objects, uploading, _ := s.state()
+		assert.Equal(t, fmt.Sprintf("%s: objects in %v", c.name, objects), len(objects), 0)
+		assert.Equal(t, c.name+": an upload is open", uploading, false)
 	}
 }
 
@@ -306,9 +316,17 @@ func TestCredentials(t *testing.T) {
 		}
 		_, err := s.open(t, Options{InstanceRole: c.role}).List(t.Context())
 		_, _, signer := s.state()
-		if text := fmt.Sprint(err); signer != c.signer || (err == nil) != (c.problem == "") || !strings.Contains(text, c.problem) ||
-			strings.Contains(text, "hunter2") || (len(asked) > 0) != (c.signer == "role") {
-			t.Errorf("%s: signed by %q after %d requests for metadata, %v", c.name, signer, len(asked), err)
+		assert.Equal(t, c.name+": signer", signer, c.signer)
+		if c.problem == "" {
+			assert.NoError(t, c.name, err)
+		} else if assert.NotEqual(t, c.name+": error", err, nil) {
+			assert.Contains(t, c.name+": error", err.Error(), c.problem)
+			assert.Lacks(t, c.name+": error", err.Error(), "hunter2")
+		}
+		if c.signer == "role" {
+			assert.Greater(t, c.name+": requests for metadata", len(asked), 0)
+		} else {
+			assert.Equal(t, c.name+": requests for metadata", len(asked), 0)
 		}
 	}
 }

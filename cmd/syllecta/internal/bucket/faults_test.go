@@ -39,9 +39,9 @@ func TestBucketInAnotherRegion(t *testing.T) {
 		putErr := errors.Join(fresh().Put(ctx, "a", writing("1", nil)), fresh().Put(ctx, "b", writing("123456789", nil)), fresh().Delete(ctx, "a"))
 		sizes, listErr := fresh().List(ctx)
 		r, _, openErr := fresh().Open(ctx, "b")
-		if err := errors.Join(putErr, listErr, openErr); err != nil || len(sizes) != 1 || r.Close() != nil {
-			t.Fatalf("listed %v, %v", sizes, err)
-		}
+		assert.Must(t, putErr, listErr, openErr)
+		assert.MustEqual(t, fmt.Sprintf("objects in %v", sizes), len(sizes), 1)
+		assert.Must(t, r.Close())
 		_, err := s.open(t, Options{Region: "us-west-1"}).List(ctx)
 		assert.ErrorContains(t, err, "--s3-region eu-west-3", "to region us-west-1", "AWS_ACCESS_KEY_ID")
 	}
@@ -82,9 +82,14 @@ func TestUploadOutlastsAFault(t *testing.T) {
 			w.(cluster.BackupUpload).Expect(9, func(err error) { waits = append(waits, err) })
 			return writing("123456789", nil)(w)
 		})
-		if objects, _, _ := s.state(); err != nil || objects["p/x"] != "123456789" || len(waits) < 2 || waits[len(waits)-1] != nil {
-			t.Fatalf("%s: %v after %v; the store has %v", request, err, waits, objects)
+		what := fmt.Sprintf("%s after the waits %v", request, waits)
+		assert.MustEqual(t, what+": error", err, nil)
+		objects, _, _ := s.state()
+		assert.MustEqual(t, what+": stored object", objects["p/x"], "123456789")
+		if !assert.AtLeast(t, what+": waits", len(waits), 2) {
+			t.FailNow()
 		}
+		assert.MustEqual(t, what+": last wait", waits[len(waits)-1], nil)
 		assert.ErrorContains(t, waits[0], "SlowDown")
 		left.Store(1 << 60)
 		if b.partTimeout = 20 * time.Millisecond; b.Put(t.Context(), "y", writing("123456789", nil)) == nil {
@@ -129,18 +134,22 @@ func TestDownloadResumes(t *testing.T) {
 		if then == "stalls" {
 			b.timeout = 100 * time.Millisecond
 		}
-		if got, err := io.ReadAll(r); string(got) != want || err != wantErr || r.Close() != nil {
-			t.Errorf("the store %s: %q, %v", then, got, err)
-		}
+		what := "the store " + then
+		got, err := io.ReadAll(r)
+		assert.Equal(t, what+": content", string(got), want)
+		assert.Equal(t, what+": error", err, wantErr)
+		assert.NoError(t, what+": close", r.Close())
 	}
 }
 
 func TestPartsFollowTheSize(t *testing.T) {
 	for _, bytes := range []int64{0, 100e9, 200e9, 1e12} {
 		u := &upload{Bucket: &Bucket{partBytes: PartBytes}}
-		if part := u.Expect(bytes, nil); part*maxParts < bytes || (part == PartBytes) != (bytes <= 100e9) || part > 128<<20 {
-			t.Errorf("%d bytes go in parts of %d", bytes, part)
-		}
+		part := u.Expect(bytes, nil)
+		what := fmt.Sprintf("%d bytes in parts of %d", bytes, part)
+		assert.AtLeast(t, what+": capacity", part*maxParts, bytes)
+		assert.Equal(t, what+": parts have the default size", part == PartBytes, bytes <= 100e9)
+		assert.AtMost(t, what+": part size", part, 128<<20)
 	}
 	b := newStore(t, nil).open(t, Options{})
 	withTwoPartsLeft := func(w io.Writer) error {
