@@ -12,6 +12,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // shakyCluster refuses every other request, and has space for two new things. It counts the changes.
@@ -45,9 +46,10 @@ func TestApplyOutlastsAnElection(t *testing.T) {
 	t.Parallel()
 	c, changes := shakyCluster(t)
 	results, err := parse(t, "tenants = [{ slug = 'a' }]").Apply(t.Context(), c, Options{Wait: time.Minute})
-	if err != nil || len(results) != 1 || results[0].Action != "create" || changes.Load() != 1 {
-		t.Errorf("got %v, %v and %d changes", results, err, changes.Load())
-	}
+	assert.Must(t, err)
+	assert.MustEqual(t, "results", len(results), 1)
+	assert.Equal(t, "action", results[0].Action, "create")
+	assert.Equal(t, "changes", changes.Load(), 1)
 }
 
 func TestApplyGivesUp(t *testing.T) {
@@ -62,9 +64,9 @@ func TestLimitsCountTheWholeFile(t *testing.T) {
 	t.Parallel()
 	c, changes := shakyCluster(t)
 	_, err := parse(t, "tenants = [{ slug = 'a' },\n{ slug = 'b' },\n{ slug = 'c' }]").Apply(t.Context(), c, Options{Wait: time.Minute})
-	if err == nil || !strings.HasPrefix(err.Error(), "line 3: this tenant exceeds the limit") || changes.Load() != 0 {
-		t.Errorf("got %v and %d changes", err, changes.Load())
-	}
+	assert.MustNotEqual(t, "error", err, nil)
+	assert.HasPrefix(t, "error", err.Error(), "line 3: this tenant exceeds the limit")
+	assert.Equal(t, "changes", changes.Load(), 0)
 }
 
 func TestKeyConflictIsHiddenOnlyUnderAFaultySlug(t *testing.T) {
