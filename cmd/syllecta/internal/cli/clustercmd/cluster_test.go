@@ -15,6 +15,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -163,9 +164,9 @@ func TestNodeNamesComplete(t *testing.T) {
 	api := clitest.NewAdminAPI(t, map[string]string{"GET /v1/admin/cluster": view})
 	for _, verb := range []string{"remove", "promote", "transfer"} {
 		out, _, code := program.Run(t, api.Env(), "__complete", "cluster", verb, "")
-		if code != cli.ExitOK || !strings.HasPrefix(out, "node1") || !strings.Contains(out, "\nnode2") {
-			t.Errorf("%s: exit code %d, %q", verb, code, out)
-		}
+		clitest.CheckExit(t, verb, code, cli.ExitOK, out)
+		assert.HasPrefix(t, verb+": offers", out, "node1")
+		assert.Contains(t, verb+": offers", out, "\nnode2")
 		out, _, _ = program.Run(t, api.Env(), "__complete", "cluster", verb, "node1", "")
 		if strings.Contains(out, "node") {
 			t.Errorf("%s takes one node, and completes a second: %q", verb, out)
@@ -325,10 +326,10 @@ func TestClusterWatch(t *testing.T) {
 		}
 	}
 	shown := out.String()
-	if strings.Count(shown, "1 of 1 voter healthy") != 2 || strings.Count(shown, "syllecta: no route\n") != 1 ||
-		strings.Contains(shown, "\x1b") || errOut.Len() != 0 {
-		t.Errorf("got\n%s\nand %s", shown, &errOut)
-	}
+	assert.Equal(t, fmt.Sprintf("healthy views in %q", shown), strings.Count(shown, "1 of 1 voter healthy"), 2)
+	assert.Equal(t, fmt.Sprintf("errors in %q", shown), strings.Count(shown, "syllecta: no route\n"), 1)
+	assert.Lacks(t, "stdout", shown, "\x1b")
+	assert.Equal(t, "stderr", errOut.String(), "")
 	out.Reset()
 	f.Term.JSON = true
 	for _, err := range []error{nil, errors.New("no route")} {

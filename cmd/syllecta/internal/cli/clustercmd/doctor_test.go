@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestDoctor(t *testing.T) {
@@ -68,9 +69,10 @@ func TestDoctor(t *testing.T) {
 		{refusing, cli.ExitNotAuthorised, "does not know this admin token"},
 	} {
 		env := map[string]string{"SYLLECTA_SERVER": c.server, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
-		if out, errText, exit := program.Run(t, env, "doctor"); exit != c.exit || errText != "" || !strings.Contains(out, c.want) {
-			t.Errorf("exit %d\n%s%s\nwant %d and %s", exit, out, errText, c.exit, c.want)
-		}
+		out, errText, exit := program.Run(t, env, "doctor")
+		clitest.CheckExit(t, c.want, exit, c.exit, out+errText)
+		assert.Equal(t, c.want+": stderr", errText, "")
+		assert.Contains(t, "stdout", out, c.want)
 		if out, _, exit := program.Run(t, env, "doctor", "--json"); exit != c.exit || !json.Valid([]byte(out)) {
 			t.Errorf("with --json: exit %d\n%s", exit, out)
 		}
