@@ -13,6 +13,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/rollout"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestBundles(t *testing.T) {
@@ -41,9 +42,8 @@ func TestBundles(t *testing.T) {
 		t.Fatal(err)
 	}
 	later := run("d", "--renew")
-	if d := later["d.tar"]; strings.Contains(d, "bootstrap") || !strings.Contains(d, "'10.0.0.2:4100'") || !strings.Contains(d, "[443, 8443]") {
-		t.Errorf("a later node has the bundle %q", d)
-	}
+	assert.Lacks(t, "a later node's bundle", later["d.tar"], "bootstrap")
+	assert.Contains(t, "a later node's bundle", later["d.tar"], "'10.0.0.2:4100'", "[443, 8443]")
 	for file, same := range map[string]bool{"ca.pem": true, "kek": true, "admin-token": true, "gossip.key": true, "a.pem": false, "a-http.key": false} {
 		if (first[file] == later[file]) != same || !strings.Contains(later["a.tar"], later[file]) {
 			t.Errorf("%s after a renewal: want it unchanged: %t, and in the bundle", file, same)
@@ -56,10 +56,10 @@ func TestBundlesForADirectoryOfTLSInit(t *testing.T) {
 	dir := t.TempDir()
 	program.Run(t, nil, "tls", "init", "--dir", dir, "--cluster-name", "eu", "a=a,api.example")
 	_, errText, _ := program.Run(t, nil, "bundle", "--dir", dir, "--renew", "a", "b")
-	if b := clitest.ReadFiles(t, dir)["b.tar"]; strings.Contains(b, "bootstrap") || !strings.Contains(b, "cluster_name = 'eu'") ||
-		!strings.Contains(errText, "need an existing cluster") {
-		t.Errorf("got %s %q", errText, b)
-	}
+	b := clitest.ReadFiles(t, dir)["b.tar"]
+	assert.Lacks(t, "b.tar", b, "bootstrap")
+	assert.Contains(t, "b.tar", b, "cluster_name = 'eu'")
+	assert.Contains(t, "stderr", errText, "need an existing cluster")
 	if err := clitest.ReadCert(t, dir, "a-http.pem").VerifyHostname("api.example"); err != nil {
 		t.Error(err)
 	}
@@ -106,9 +106,9 @@ func TestMachinesThatAreRefused(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		_, errText, code := program.Run(t, nil, slices.Insert(strings.Fields(args), 1, "--dir", dir)...)
-		if code != cli.ExitUsage || !strings.Contains(errText, want) || len(clitest.ReadFiles(t, dir)) > 0 {
-			t.Errorf("%s: got %d, %q, want %q and no files", args, code, errText, want)
-		}
+		clitest.CheckExit(t, args, code, cli.ExitUsage, errText)
+		assert.Contains(t, args+": stderr", errText, want)
+		assert.Equal(t, args+": files", len(clitest.ReadFiles(t, dir)), 0)
 	}
 }
 

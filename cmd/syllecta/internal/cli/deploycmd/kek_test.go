@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // generateKEK runs the verb and returns what it told.
@@ -49,9 +50,8 @@ func TestKEKGenerate(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "kek")
 	first := generateKEK(t, "--out", path)
-	if first.File != path || len(first.Keys) != 1 || first.Current != first.Keys[0] {
-		t.Errorf("got %+v", first)
-	}
+	assert.Equal(t, "file", first.File, path)
+	assert.SliceEqual(t, "keys", first.Keys, []string{first.Current})
 	content := clitest.ReadFiles(t, filepath.Dir(path))["kek"]
 	if id, _, _ := strings.Cut(content, ":"); id != first.Current || strings.Count(content, "\n") != 1 {
 		t.Errorf("the file begins with %q", id)
@@ -150,9 +150,9 @@ func TestKEKRewrap(t *testing.T) {
 	} {
 		api := clitest.NewAdminAPI(t, map[string]string{request: c.answer})
 		out, errText, code := program.Run(t, api.Env(), append([]string{"kek", "rewrap"}, c.args...)...)
-		if code != c.code || out != c.out || !strings.Contains(errText, c.err) {
-			t.Errorf("%s: exit code %d, %q, %q; want %d, %q, %q", name, code, out, errText, c.code, c.out, c.err)
-		}
+		clitest.CheckExit(t, name, code, c.code, errText)
+		assert.Equal(t, name+": stdout", out, c.out)
+		assert.Contains(t, name+": stderr", errText, c.err)
 		if len(api.Requests) == 0 || api.Requests[0] != request {
 			t.Errorf("%s: got requests %q", name, api.Requests)
 		}

@@ -37,8 +37,12 @@ func TestAnotherDirectoryCannotReplaceTheSecret(t *testing.T) {
 	for _, args := range [][]string{{"--update", "n1=h"}, {"--kubernetes", "--update"}, {"--kubernetes", "--id=syllecta-2=b"}} {
 		elsewhere := filepath.Join(t.TempDir(), "tls")
 		out, errText, code := program.Run(t, nil, append([]string{"tls", "init", "--dir", elsewhere}, args...)...)
-		if _, err := os.Stat(elsewhere); err == nil || out != "" || code != cli.ExitConflict || !strings.Contains(errText, "nothing was changed") {
-			t.Errorf("%v: exit code %d, %q, %v", args, code, errText, err)
+		what := strings.Join(args, " ")
+		clitest.CheckExit(t, what, code, cli.ExitConflict, errText)
+		assert.Equal(t, what+": stdout", out, "")
+		assert.Contains(t, what+": stderr", errText, "nothing was changed")
+		if _, err := os.Stat(elsewhere); err == nil {
+			t.Errorf("%s: the directory was created", what)
 		}
 	}
 }
@@ -51,9 +55,10 @@ func TestStateAloneMakesNoSecret(t *testing.T) {
 		t.Fatal(err)
 	}
 	out, errText, code := program.Run(t, nil, "tls", "init", "--kubernetes", "--dir", checkout)
-	if files, _ := os.ReadDir(checkout); len(files) != 1 || out != "" || code != cli.ExitConflict {
-		t.Errorf("exit code %d, %d files, %q", code, len(files), errText)
-	}
+	clitest.CheckExit(t, "tls init", code, cli.ExitConflict, errText)
+	assert.Equal(t, "stdout", out, "")
+	files, _ := os.ReadDir(checkout)
+	assert.Equal(t, "files", len(files), 1)
 }
 
 // A release wrote no state, and had people rename a certificate to give a pod a new id.
@@ -98,9 +103,9 @@ func TestKubernetesRefusesBadInput(t *testing.T) {
 		"generate kubernetes --replicas 2":                           "--replicas",
 	} {
 		out, errText, code := program.Run(t, nil, strings.Fields(strings.Replace(command, "DIR", dir, 1))...)
-		if code != cli.ExitUsage || out != "" || !strings.Contains(errText, want) {
-			t.Errorf("%s: exit code %d, %q", command, code, errText)
-		}
+		clitest.CheckExit(t, command, code, cli.ExitUsage, errText)
+		assert.Equal(t, command+": stdout", out, "")
+		assert.Contains(t, command+": stderr", errText, want)
 	}
 	if secretOf(t, dir) != before {
 		t.Error("the Secret has changed")

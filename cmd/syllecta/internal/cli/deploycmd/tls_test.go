@@ -3,6 +3,7 @@ package deploycmd
 import (
 	"crypto/x509"
 	"encoding/json"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -16,6 +17,7 @@ import (
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/secretfile"
 )
 
@@ -37,9 +39,9 @@ func TestTLSInit(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "made", "tls")
 	made := tlsInit(t, dir, "n1=10.0.0.1", "n2=10.0.0.2,n2.example.net,fd00::2")
-	if !made.NewCA || made.ClusterName != "syllecta" || len(made.Nodes) != 2 {
-		t.Errorf("got %+v", made)
-	}
+	assert.Equal(t, "NewCA", made.NewCA, true)
+	assert.Equal(t, "ClusterName", made.ClusterName, "syllecta")
+	assert.Equal(t, "nodes", len(made.Nodes), 2)
 	entries, err := os.ReadDir(dir)
 	if err != nil || len(entries) != 5+2*4 {
 		t.Errorf("%d files, %v", len(entries), err)
@@ -58,10 +60,12 @@ func TestTLSInit(t *testing.T) {
 	}
 	node, http := clitest.ReadCert(t, dir, "n2.pem"), clitest.ReadCert(t, dir, "n2-http.pem")
 	clusterName, id, err := cluster.ParseNodeURI(node)
-	if clusterName != "syllecta" || id != "n2" || err != nil || len(node.DNSNames)+len(node.IPAddresses) != 0 {
-		t.Errorf("the node's certificate: cluster %q, node %q, %v, names %v %v",
-			clusterName, id, err, node.DNSNames, node.IPAddresses)
+	if assert.NoError(t, "parsing the node's URI", err) {
+		assert.Equal(t, "the node's cluster", clusterName, "syllecta")
+		assert.Equal(t, "the node's ID", id, "n2")
 	}
+	assert.SliceEqual(t, "the node's DNS names", node.DNSNames, nil)
+	assert.Equal(t, "the node's IP addresses", fmt.Sprint(node.IPAddresses), "[]")
 	if _, _, err := cluster.ParseNodeURI(http); err == nil {
 		t.Error("the HTTP certificate is that of a node")
 	}
@@ -90,8 +94,9 @@ func TestTLSInitAgain(t *testing.T) {
 	tlsInit(t, dir, "n1=10.0.0.1")
 	before := clitest.ReadFiles(t, dir)
 	made := tlsInit(t, dir, "--no-localhost", "--days=1", "n2=10.0.0.2")
-	if made.NewCA || len(made.Nodes) != 1 || made.Nodes[0].Node != "n2" {
-		t.Errorf("got %+v", made)
+	assert.Equal(t, "NewCA", made.NewCA, false)
+	if assert.Equal(t, "nodes", len(made.Nodes), 1) {
+		assert.Equal(t, "node", made.Nodes[0].Node, "n2")
 	}
 	after := clitest.ReadFiles(t, dir)
 	for name, content := range before {
@@ -216,20 +221,22 @@ func TestTLSShow(t *testing.T) {
 	} {
 		out, _, code := program.Run(t, nil, "tls", "show", filepath.Join(dir, file), "--json")
 		var got struct{ Certificates []shownCertificate }
-		if err := json.Unmarshal([]byte(out), &got); err != nil || code != cli.ExitOK || len(got.Certificates) != 1 {
-			t.Fatalf("%s: exit code %d, %q, %v", file, code, out, err)
-		}
+		clitest.MustExit(t, file, code, cli.ExitOK, out)
+		assert.MustEqual(t, file+": error in decoding "+out, json.Unmarshal([]byte(out), &got), nil)
+		assert.MustEqual(t, file+": certificates", len(got.Certificates), 1)
 		c := got.Certificates[0]
-		if c.Role != want.Role || c.Cluster != want.Cluster || c.Node != want.Node || c.Subject != want.Subject ||
-			!slices.Equal(c.Names, want.Names) || c.Issuer != "CN=syllecta CA" || !c.Valid {
-			t.Errorf("%s: got %+v, want %+v", file, c, want)
-		}
+		assert.Equal(t, file+": Role", c.Role, want.Role)
+		assert.Equal(t, file+": Cluster", c.Cluster, want.Cluster)
+		assert.Equal(t, file+": Node", c.Node, want.Node)
+		assert.Equal(t, file+": Subject", c.Subject, want.Subject)
+		assert.SliceEqual(t, file+": Names", c.Names, want.Names)
+		assert.Equal(t, file+": Issuer", c.Issuer, "CN=syllecta CA")
+		assert.Equal(t, file+": Valid", c.Valid, true)
 	}
 	out, _, code := program.Run(t, nil, "tls", "show", filepath.Join(dir, "n1.pem"))
-	if line := "node  CN=n1    syllecta://syllecta/node/n1  CN=syllecta CA  "; code != cli.ExitOK ||
-		!strings.Contains(out, line) || strings.Contains(out, "not valid") {
-		t.Errorf("exit code %d, %s", code, out)
-	}
+	clitest.CheckExit(t, "tls show", code, cli.ExitOK, out)
+	assert.Contains(t, "stdout", out, "node  CN=n1    syllecta://syllecta/node/n1  CN=syllecta CA  ")
+	assert.Lacks(t, "stdout", out, "not valid")
 	_, errText, code := program.Run(t, nil, "tls", "show", filepath.Join(dir, "n1.key"))
 	if code != cli.ExitFailure || !strings.Contains(errText, `of type "PRIVATE KEY", but must contain only certificates`) {
 		t.Errorf("exit code %d, %s", code, errText)
@@ -268,9 +275,9 @@ func TestRotateGossip(t *testing.T) {
 	}
 	step("--prune", cli.ExitUsage)
 	out, keys := step("--add", cli.ExitOK)
-	if len(keys) != 2 || keys[0] != old || !strings.Contains(out, old+"  encrypts and decrypts\n"+keys[1]+"  decrypts\n") {
-		t.Errorf("added: %v, %s", keys, out)
-	}
+	assert.MustEqual(t, "keys after --add", len(keys), 2)
+	assert.Equal(t, "first key after --add", keys[0], old)
+	assert.Contains(t, "output of --add", out, old+"  encrypts and decrypts\n"+keys[1]+"  decrypts\n")
 	next := keys[1]
 	if _, keys = step("--promote", cli.ExitOK); !slices.Equal(keys, []string{next, old}) {
 		t.Errorf("promoted: %v", keys)
