@@ -14,6 +14,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/clusterfile"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/service"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // The tests here decide without a machine. Those in test/manual run the scripts.
@@ -168,8 +169,11 @@ func TestRevisions(t *testing.T) {
 	} {
 		r, _ := newPlan(t, c.file, memberA(t, "", map[string]string{copyPath: c.copy}))
 		err := r.compareFile()
-		if got := fmt.Sprint(r.file.Revision); (err == nil && got != c.want) || (err != nil && !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%q against %q: got %s and %v, want %s", c.file, c.copy, got, err, c.want)
+		what := fmt.Sprintf("%q against %q", c.file, c.copy)
+		if err != nil {
+			assert.Contains(t, what+": error", err.Error(), c.want)
+		} else {
+			assert.Equal(t, what+": revision", fmt.Sprint(r.file.Revision), c.want)
 		}
 	}
 }
