@@ -10,6 +10,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const nodeA = "[[nodes]]\nid = 'a'\nssh = 'admin@a'\n"
@@ -52,8 +53,10 @@ func TestFilesThatAreRefused(t *testing.T) {
 		nodeA + "SSL_CERT_FILE='x/t'\nAWS_CONFIG_FILE='y/t'": "would both be copied to /etc/syllecta/t",
 	} {
 		_, err := Parse([]byte(text))
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%q: got %v, want %s", text, err, want)
+		what := fmt.Sprintf("error for %q", text)
+		if assert.NotEqual(t, what, err, nil) {
+			assert.Contains(t, what, err.Error(), want)
+			assert.Lacks(t, what, err.Error(), "hunter2")
 		}
 	}
 }
