@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // auditStart is when the entries of the tests were made, a second apart.
@@ -144,13 +145,13 @@ func TestAuditListFollowsPages(t *testing.T) {
 	}
 	api := clitest.NewAdminAPI(t, answers)
 	out, errText, code := program.Run(t, api.Env(), "audit", "list", "--limit", "2400")
-	if code != cli.ExitOK || strings.Count(out, "\n") != 2401 || !strings.HasSuffix(errText, "--after 2400\n") {
-		t.Errorf("exit code %d, %d lines, %q", code, strings.Count(out, "\n"), errText)
-	}
+	clitest.CheckExit(t, "list", code, cli.ExitOK, errText)
+	assert.Equal(t, "list: lines", strings.Count(out, "\n"), 2401)
+	assert.HasSuffix(t, "list: stderr", errText, "--after 2400\n")
 	out, errText, code = program.Run(t, api.Env(), "audit", "verify")
-	if code != cli.ExitOK || !strings.HasPrefix(out, "entries: 2500; ") || errText != "" {
-		t.Errorf("exit code %d, %q, %q", code, out, errText)
-	}
+	clitest.CheckExit(t, "verify", code, cli.ExitOK, errText)
+	assert.HasPrefix(t, "verify: stdout", out, "entries: 2500; ")
+	assert.Equal(t, "verify: stderr", errText, "")
 }
 
 func TestAuditVerify(t *testing.T) {
@@ -234,9 +235,9 @@ func TestAuditVerifyFindsTampering(t *testing.T) {
 			log := c.tamper(testAudit(t, 3))
 			api := clitest.NewAdminAPI(t, map[string]string{"GET /v1/admin/audit?limit=1000": auditAnswer(t, log, 3, 0)})
 			out, errText, code := program.Run(t, api.Env(), "audit", "verify", "--json")
-			if code != cli.ExitFailure || out != "" || !strings.Contains(errText, c.want) {
-				t.Errorf("exit code %d, %q, %q; want %q", code, out, errText, c.want)
-			}
+			clitest.CheckExit(t, "audit verify", code, cli.ExitFailure, errText)
+			assert.Equal(t, "stdout", out, "")
+			assert.Contains(t, "stderr", errText, c.want)
 		})
 	}
 }
@@ -291,9 +292,9 @@ func TestAuditListByKey(t *testing.T) {
 	log[1].Action, log[1].Changes = "record.delete", []types.AuditChange{auditChange("key", "", hashed)}
 	api := clitest.NewAdminAPI(t, map[string]string{"GET /v1/admin/audit?key=ada%2B1%40example.com&limit=1": auditAnswer(t, log[1:2], 3, 2)})
 	out, errText, code := program.Run(t, api.Env(), "audit", "list", "--key", "ada+1@example.com", "--limit", "1")
-	if code != cli.ExitOK || !strings.Contains(out, "key: "+hashed) || !strings.Contains(errText, "the same --key and --after 2") {
-		t.Errorf("exit code %d after %q: %q, %q", code, api.Requests, out, errText)
-	}
+	clitest.CheckExit(t, fmt.Sprintf("after %q", api.Requests), code, cli.ExitOK, errText)
+	assert.Contains(t, "stdout", out, "key: "+hashed)
+	assert.Contains(t, "stderr", errText, "the same --key and --after 2")
 	if _, errText, code = program.Run(t, api.Env(), "audit", "list", "--key="); code != cli.ExitUsage || len(api.Requests) != 1 {
 		t.Errorf("an empty key: exit code %d after %q: %q", code, api.Requests, errText)
 	}

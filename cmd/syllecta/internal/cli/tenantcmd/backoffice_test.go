@@ -8,6 +8,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -16,9 +17,9 @@ func TestBackofficeLink(t *testing.T) {
 	const made = `{"id":"lnk_1","url":"https://shop.example/backoffice/in/x","expiresAt":"2026-12-17T12:05:00.000Z"}`
 	api := clitest.NewAdminAPI(t, map[string]string{"POST /v1/admin/sign-in-links": made, "POST /v1/sign-in-links": made})
 	out, errText, code := program.Run(t, api.Env(), "backoffice", "--tenant", "shop", "--scope", "events:read", "--name", "anna")
-	if out != "https://shop.example/backoffice/in/x\n" || errText != "" || code != 0 {
-		t.Errorf("got %q, %q and %d", out, errText, code)
-	}
+	assert.Equal(t, "exit code", code, 0)
+	assert.Equal(t, "stdout", out, "https://shop.example/backoffice/in/x\n")
+	assert.Equal(t, "stderr", errText, "")
 	if want := `POST /v1/admin/sign-in-links {"tenant":"shop","scopes":["events:read"],"name":"anna"}`; api.Requests[0] != want {
 		t.Errorf("sent %s, want %s", api.Requests[0], want)
 	}

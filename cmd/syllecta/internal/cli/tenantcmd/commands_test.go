@@ -8,6 +8,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -75,9 +76,9 @@ ID        NAME  ENDS IN  SCOPES  CREATED  EXPIRES  LAST USED  REVOKED
 			t.Parallel()
 			api := clitest.NewAdminAPI(t, clitest.CannedAnswers)
 			out, errText, code := program.Run(t, api.Env(), c.args...)
-			if want := strings.TrimPrefix(c.want, "\n"); out != want || errText != "" || code != cli.ExitOK {
-				t.Errorf("exit code %d, stderr %q, stdout\n%s\nwant\n%s", code, errText, out, want)
-			}
+			assert.Equal(t, "exit code", code, cli.ExitOK)
+			assert.Equal(t, "stdout", out, strings.TrimPrefix(c.want, "\n"))
+			assert.Equal(t, "stderr", errText, "")
 			if len(api.Requests) != 1 || api.Requests[0] != c.request {
 				t.Errorf("got requests %q, want %q", api.Requests, c.request)
 			}
@@ -103,9 +104,8 @@ func TestVerbFailures(t *testing.T) {
 		"broken":    {cli.ExitFailure, "syllecta: Broken (internal)\n"},
 	} {
 		out, errText, code := program.Run(t, api.Env(), "key", "list", "--tenant", slug)
-		if code != want.code || errText != want.message || out != "" {
-			t.Errorf("%s: got exit code %d, stderr %q, stdout %q; want %d and %q",
-				slug, code, errText, out, want.code, want.message)
-		}
+		assert.Equal(t, slug+": exit code", code, want.code)
+		assert.Equal(t, slug+": stdout", out, "")
+		assert.Equal(t, slug+": stderr", errText, want.message)
 	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestLinkListAndRevoke(t *testing.T) {
@@ -20,9 +21,10 @@ func TestLinkListAndRevoke(t *testing.T) {
 	if !strings.Contains(strings.Join(strings.Fields(out), " "), "lnk_1 shop anna events:read signed in") || code != cli.ExitOK {
 		t.Errorf("got %q, %q and %d", out, errText, code)
 	}
-	if out, errText, code := program.Run(t, api.Env(), "link", "revoke", "lnk_1"); out != "revoked lnk_1\n" || errText != "" || code != cli.ExitOK {
-		t.Errorf("got %q, %q and %d", out, errText, code)
-	}
+	out, errText, code = program.Run(t, api.Env(), "link", "revoke", "lnk_1")
+	assert.Equal(t, "exit code", code, cli.ExitOK)
+	assert.Equal(t, "stdout", out, "revoked lnk_1\n")
+	assert.Equal(t, "stderr", errText, "")
 	if !slices.ContainsFunc(api.Requests, func(r string) bool { return strings.HasPrefix(r, "DELETE /v1/sign-in-links/lnk_1") }) {
 		t.Errorf("sent %q", api.Requests)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var (
@@ -129,9 +130,9 @@ func TestPlanUsage(t *testing.T) {
 		"set gold --max-ttl-seconds -1", "set gold --max-body-bytes 99999999999", "delete", "delete a b"} {
 		api := clitest.NewAdminAPI(t, planAnswers)
 		_, errText, code := program.Run(t, api.Env(), append([]string{"plan"}, strings.Fields(args)...)...)
-		if code != cli.ExitUsage || len(api.Requests) != 0 || errText == "" {
-			t.Errorf("%s: exit code %d, %q, requests %q", args, code, errText, api.Requests)
-		}
+		clitest.CheckExit(t, args, code, cli.ExitUsage, errText)
+		assert.SliceEqual(t, args+": requests", api.Requests, nil)
+		assert.NotEqual(t, args+": stderr", errText, "")
 	}
 }
 

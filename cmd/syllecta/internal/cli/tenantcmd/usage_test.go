@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var (
@@ -121,8 +122,10 @@ func TestUsageCredentials(t *testing.T) {
 			api := clitest.NewAdminAPI(t, answers)
 			args := append([]string{"usage", "--server", api.URL}, strings.Fields(c.args)...)
 			out, errText, code := program.Run(t, c.env, args...)
-			if code != c.code || strings.Contains(errText, clitest.APIKey) || code == cli.ExitOK && out == "" {
-				t.Errorf("exit code %d, want %d: %s%s", code, c.code, out, errText)
+			clitest.CheckExit(t, c.args, code, c.code, out+errText)
+			assert.Lacks(t, "stderr", errText, clitest.APIKey)
+			if code == cli.ExitOK {
+				assert.NotEqual(t, "stdout", out, "")
 			}
 			if got := strings.Join(api.Requests, "|"); got != c.request {
 				t.Errorf("got requests %q, want %q", got, c.request)
