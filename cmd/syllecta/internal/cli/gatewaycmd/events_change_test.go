@@ -9,6 +9,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestEventsAreChangedPageByPage(t *testing.T) {
@@ -74,9 +75,9 @@ func TestEventsAreChangedPageByPage(t *testing.T) {
 			})
 			environ := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
 			out, errText, code := program.Run(t, environ, strings.Fields("events "+c.args+" --tenant shop")...)
-			if !strings.Contains(out+errText, c.words) || code != c.code || requests != c.requests {
-				t.Errorf("exit code %d, %q, %q after the requests %s", code, out, errText, requests)
-			}
+			clitest.CheckExit(t, c.args, code, c.code, out+errText)
+			assert.Contains(t, "output", out+errText, c.words)
+			assert.Equal(t, "requests", requests, c.requests)
 		})
 	}
 }

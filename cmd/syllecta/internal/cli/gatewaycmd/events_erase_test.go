@@ -10,6 +10,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestEventsErase(t *testing.T) {
@@ -68,9 +69,9 @@ func TestEventsErase(t *testing.T) {
 			out, errText, code := program.Run(t, environ, strings.Fields("events erase "+c.args+" --tenant shop")...)
 			mu.Lock()
 			defer mu.Unlock()
-			if !strings.Contains(out+errText, c.words) || code != c.code || requests != c.requests {
-				t.Errorf("exit code %d, %q, %q after the requests %s", code, out, errText, requests)
-			}
+			clitest.CheckExit(t, c.args, code, c.code, out+errText)
+			assert.Contains(t, "output", out+errText, c.words)
+			assert.Equal(t, "requests", requests, c.requests)
 		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var (
@@ -195,9 +196,9 @@ func TestEventsReplayMany(t *testing.T) {
 			environ := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
 			args := append([]string{"events", "replay", "--tenant", "shop", "--provider", "stripe"}, strings.Fields(c.args)...)
 			out, errText, code := program.Run(t, environ, args...)
-			if out != c.out || strings.TrimPrefix(errText, "syllecta: ") != clitest.Line(c.errText) || code != c.code {
-				t.Errorf("exit code %d, %q, %q", code, out, errText)
-			}
+			assert.Equal(t, "exit code", code, c.code)
+			assert.Equal(t, "stdout", out, c.out)
+			assert.Equal(t, "stderr", strings.TrimPrefix(errText, "syllecta: "), clitest.Line(c.errText))
 			if !slices.Equal(requests, c.requests) {
 				t.Errorf("got requests %q", requests)
 			}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestDestinationVerbs(t *testing.T) {
@@ -74,8 +75,10 @@ crm          disabled  none          0       all                 https://c.examp
 		api := clitest.NewAdminAPI(t, answers)
 		out, errText, code := program.Run(t, api.Env(), strings.Fields(c.line+" --tenant shop")...)
 		asked := slices.Contains(api.Requests, c.request) || c.request == "" && api.Requests == nil
-		if !asked || code != c.code || !strings.Contains(out+errText, c.shows) {
-			t.Errorf("%s: code %d after %q\n%s%s", c.line, code, api.Requests, out, errText)
+		if !asked {
+			t.Errorf("%s: got the requests %q, want %q", c.line, api.Requests, c.request)
 		}
+		clitest.CheckExit(t, c.line, code, c.code, out+errText)
+		assert.Contains(t, c.line+": output", out+errText, c.shows)
 	}
 }

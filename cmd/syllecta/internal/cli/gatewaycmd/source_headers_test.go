@@ -7,6 +7,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestHeaderFlags(t *testing.T) {
@@ -42,8 +43,9 @@ func TestHeaderFlags(t *testing.T) {
 		_, sent, _ := strings.Cut(strings.TrimPrefix(strings.Join(api.Requests, "\n"), patch), " ")
 		sent = strings.Replace(sent, `"B":"x: y","A":"canary"`, `"A":"canary","B":"x: y"`, 1) // the order of a map
 		sent = strings.Replace(sent, `"B":"1,2","A":"canary"`, `"A":"canary","B":"1,2"`, 1)
-		if code != wantCode || sent != c.sends || !strings.Contains(out.String(), c.says) || strings.Contains(out.String(), "canary") {
-			t.Errorf("%s: exit code %d, sent %s, said %s", c.args, code, sent, &out)
-		}
+		clitest.CheckExit(t, c.args, code, wantCode, out.String())
+		assert.Equal(t, c.args+": sent", sent, c.sends)
+		assert.Contains(t, c.args+": output", out.String(), c.says)
+		assert.Lacks(t, c.args+": output", out.String(), "canary")
 	}
 }

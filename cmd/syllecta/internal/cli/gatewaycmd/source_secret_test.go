@@ -2,6 +2,7 @@ package gatewaycmd
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestSecretsKeepTheirSpaces: a node tries a secret with its outer spaces and without, so the command must send them.
@@ -49,7 +51,7 @@ func TestSecretsAndBodiesAsPeopleSaveThem(t *testing.T) {
 	}
 	var warning bytes.Buffer
 	got, err := readSourceSecrets((&cli.Terminal{In: strings.NewReader("'abc'\n"), Err: &warning}), []string{"-"})
-	if !slices.Equal(got, []string{"'abc'"}) || !strings.Contains(warning.String(), "quotes") || strings.Contains(warning.String(), "abc") {
-		t.Errorf("got %q, %v and the warning %q", got, err, &warning)
-	}
+	assert.SliceEqual(t, fmt.Sprintf("secrets (error: %v)", err), got, []string{"'abc'"})
+	assert.Contains(t, "warning", warning.String(), "quotes")
+	assert.Lacks(t, "warning", warning.String(), "abc")
 }

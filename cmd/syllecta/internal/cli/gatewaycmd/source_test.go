@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var (
@@ -255,9 +256,11 @@ func TestSourceUsage(t *testing.T) {
 		"secret add stripe --secret whsec_a"} {
 		api := clitest.NewAdminAPI(t, sourceAnswers)
 		args := append([]string{"source", "--tenant", "shop"}, strings.Fields(args)...)
-		if _, errText, code := program.Run(t, api.Env(), args...); code != cli.ExitUsage || len(api.Requests) != 0 || errText == "" {
-			t.Errorf("%s: exit code %d, %q, requests %q", args, code, errText, api.Requests)
-		}
+		_, errText, code := program.Run(t, api.Env(), args...)
+		what := strings.Join(args, " ")
+		clitest.CheckExit(t, what, code, cli.ExitUsage, errText)
+		assert.SliceEqual(t, what+": requests", api.Requests, nil)
+		assert.NotEqual(t, what+": stderr", errText, "")
 	}
 }
 
@@ -280,9 +283,9 @@ func TestSecretFromStandardInput(t *testing.T) {
 		code := program.RunAt(&cli.Terminal{In: strings.NewReader(c.in), Out: &stdout, Err: &stderr,
 			Env: func(name string) string { return environ[name] }}, strings.Fields(c.args))
 		if c.request == "" {
-			if code != cli.ExitUsage || len(api.Requests) != 0 || strings.Contains(stderr.String(), "whsec_a") {
-				t.Errorf("%s: exit code %d, %s, requests %q", c.args, code, stderr.String(), api.Requests)
-			}
+			clitest.CheckExit(t, c.args, code, cli.ExitUsage, stderr.String())
+			assert.SliceEqual(t, c.args+": requests", api.Requests, nil)
+			assert.Lacks(t, c.args+": stderr", stderr.String(), "whsec_a")
 			continue
 		}
 		if code != cli.ExitOK || !slices.Equal(api.Requests, []string{c.request}) {
@@ -318,8 +321,10 @@ func TestSourceCredentials(t *testing.T) {
 			t.Parallel()
 			api := clitest.NewAdminAPI(t, sourceAnswers)
 			out, errText, code := program.Run(t, c.env, append([]string{"source", "--server", api.URL}, strings.Fields(c.args)...)...)
-			if code != c.code || strings.Contains(errText, clitest.APIKey) || code == cli.ExitOK && out == "" {
-				t.Errorf("exit code %d, want %d: %s%s", code, c.code, out, errText)
+			clitest.CheckExit(t, c.args, code, c.code, out+errText)
+			assert.Lacks(t, "stderr", errText, clitest.APIKey)
+			if code == cli.ExitOK {
+				assert.NotEqual(t, "stdout", out, "")
 			}
 			if got := strings.Join(api.Requests, "|"); got != c.request {
 				t.Errorf("got requests %q, want %q", got, c.request)
@@ -334,8 +339,10 @@ func TestSourceCredentials(t *testing.T) {
 func TestProvidersComplete(t *testing.T) {
 	t.Parallel()
 	offers, directive := program.Complete(t, nil, "source", "create", "")
-	if directive != clitest.NoFiles || !slices.Contains(offers, "stripe\tStripe") || len(offers) < 20 {
-		t.Errorf("got %q and directive %s", offers, directive)
+	assert.Equal(t, "directive", directive, clitest.NoFiles)
+	assert.AtLeast(t, "offers", len(offers), 20)
+	if want := "stripe\tStripe"; !slices.Contains(offers, want) {
+		t.Errorf("got the offers %q, want %q among them", offers, want)
 	}
 }
 
