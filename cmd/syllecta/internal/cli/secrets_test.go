@@ -8,6 +8,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestReadAdminToken(t *testing.T) {
@@ -27,13 +28,13 @@ func TestReadAdminToken(t *testing.T) {
 		"two lines":       {"0123456789abcdef\n0123456789abcdef", 0o600, "contains 2 lines"},
 	} {
 		token, err := cli.ReadAdminToken(clitest.WriteFile(t, c.content, c.mode))
-		switch {
-		case c.want == "" && (err != nil || token != "0123456789abcdef"):
-			t.Errorf("%s: got %q, %v", name, token, err)
-		case c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) || token != ""):
-			t.Errorf("%s: got %q, %v; want an error with %q", name, token, err, c.want)
-		case err != nil && strings.Contains(err.Error(), "abcde"):
-			t.Errorf("%s: the error shows the token: %v", name, err)
+		if c.want == "" && assert.NoError(t, name, err) {
+			assert.Equal(t, name+": token", token, "0123456789abcdef")
+		}
+		if c.want != "" && assert.NotEqual(t, name+": error", err, nil) {
+			assert.Contains(t, name+": error", err.Error(), c.want)
+			assert.Lacks(t, name+": error", err.Error(), "abcde")
+			assert.Equal(t, name+": token", token, "")
 		}
 	}
 	if _, err := cli.ReadAdminToken(t.TempDir()); err == nil {
