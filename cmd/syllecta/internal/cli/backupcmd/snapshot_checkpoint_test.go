@@ -6,13 +6,14 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/backupfile"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -60,18 +61,21 @@ func TestSnapshotVerbsReadACheckpoint(t *testing.T) {
 	var shown fileJSON
 	for _, path := range []string{dir, filepath.Join(dir, "state.bin")} {
 		out, errText, code := program.Run(t, nil, "snapshot", "inspect", path, "--json")
-		if err := json.Unmarshal([]byte(out), &shown); err != nil || code != cli.ExitOK || shown.Records != 1 || shown.Tenants != 1 {
-			t.Fatalf("%s: %d %s%s", path, code, out, errText)
-		}
+		clitest.MustExit(t, path, code, cli.ExitOK, out+errText)
+		assert.MustEqual(t, path+": error in decoding "+out, json.Unmarshal([]byte(out), &shown), nil)
+		assert.MustEqual(t, path+": records", shown.Records, 1)
+		assert.MustEqual(t, path+": tenants", shown.Tenants, 1)
 	}
 	a := newSnapshotAPI(t)
 	if _, errText, code := program.Run(t, a.env(), "snapshot", "restore", dir, "--yes"); code != cli.ExitOK {
 		t.Fatalf("%d %s", code, errText)
 	}
 	held, err := cluster.Inspect(bytes.NewReader(a.restored))
-	if err != nil || held.State.Records != 1 || int64(len(a.restored)) != shown.Bytes || !bytes.Contains(a.restored, []byte(`"kept"`)) {
-		t.Errorf("the leader got %d bytes, %+v, %v", len(a.restored), held.State, err)
+	if assert.NoError(t, "inspecting what the leader got", err) {
+		assert.Equal(t, "restored records", held.State.Records, 1)
 	}
+	assert.Equal(t, "restored bytes", int64(len(a.restored)), shown.Bytes)
+	assert.Equal(t, `the restored bytes contain "kept"`, bytes.Contains(a.restored, []byte(`"kept"`)), true)
 
 	interrupted, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -83,9 +87,11 @@ func TestSnapshotVerbsReadACheckpoint(t *testing.T) {
 	if err := os.Truncate(manifests[0], 1); err != nil {
 		t.Fatal(err)
 	}
-	if _, errText, code := program.Run(t, a.env(), "snapshot", "restore", dir, "--yes"); code != cli.ExitFailure ||
-		!strings.Contains(errText, "MANIFEST") || a.restored != nil {
-		t.Errorf("a damaged checkpoint: %d %s", code, errText)
+	_, errText, code := program.Run(t, a.env(), "snapshot", "restore", dir, "--yes")
+	clitest.CheckExit(t, "a damaged checkpoint", code, cli.ExitFailure, errText)
+	assert.Contains(t, "a damaged checkpoint: stderr", errText, "MANIFEST")
+	if a.restored != nil {
+		t.Errorf("a damaged checkpoint: the leader got %d bytes, want no request", len(a.restored))
 	}
 	testcluster.Eventually(t, "the temporary stores are removed", func() bool {
 		after, _ := os.ReadDir(filepath.Dir(dir))

@@ -11,7 +11,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -23,6 +22,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/stored"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -133,9 +133,10 @@ func TestSnapshotEncrypted(t *testing.T) {
 		env := a.env()
 		env[identityVariable], env["TMPDIR"] = c.variable, t.TempDir()
 		out, errText, code := program.RunPiped(t, env, strings.NewReader(c.input), "", append([]string{"snapshot"}, c.args...)...)
-		if code != c.code || !strings.Contains(out+errText, c.want) || strings.Contains(errText, "corrupt") {
-			t.Errorf("%v: %d %s%s", c.args, code, out, errText)
-		}
+		what := strings.Join(c.args, " ")
+		clitest.CheckExit(t, what, code, c.code, out+errText)
+		assert.Contains(t, what+": output", out+errText, c.want)
+		assert.Lacks(t, what+": stderr", errText, "corrupt")
 	}
 	if !bytes.Equal(a.restored, a.save) {
 		t.Errorf("the leader got %d bytes, want %d", len(a.restored), len(a.save))
@@ -205,17 +206,23 @@ func TestRestoreWarnsOfAnotherKEK(t *testing.T) {
 			}
 		})
 		env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token, "TMPDIR": t.TempDir()}
-		warns := func(text, want string) bool {
-			return strings.Contains(text, "warning: "+want) == (want != "")
+		checkWarning := func(what, text, want string) {
+			t.Helper()
+			if want == "" {
+				assert.Lacks(t, what, text, "warning: ")
+			} else {
+				assert.Contains(t, what, text, "warning: "+want)
+			}
 		}
 		out, errText, code := program.RunPiped(t, env, bytes.NewReader(backup), "", "snapshot", "restore", "-", "--yes")
-		if code != cli.ExitOK || !warns(errText, c.before) || !warns(out, c.after) {
-			t.Errorf("%d %s%s", code, errText, out)
-		}
+		clitest.CheckExit(t, "restore", code, cli.ExitOK, errText+out)
+		checkWarning("stderr", errText, c.before)
+		checkWarning("stdout", out, c.after)
 		out, _, _ = program.RunPiped(t, env, bytes.NewReader(backup), "", "snapshot", "restore", "-", "--yes", "--json")
 		var done types.RestoredSnapshot
-		if err := json.Unmarshal([]byte(out), &done); err != nil || !slices.Equal(done.KEKs.Needed, []string{"old"}) || !strings.HasPrefix(done.KEKs.Warning, c.after) {
-			t.Errorf("%s, %v", out, err)
+		if assert.NoError(t, "decoding "+out, json.Unmarshal([]byte(out), &done)) {
+			assert.SliceEqual(t, "needed KEKs", done.KEKs.Needed, []string{"old"})
+			assert.HasPrefix(t, "warning", done.KEKs.Warning, c.after)
 		}
 	}
 }

@@ -6,11 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/snapshot"
 )
 
@@ -50,9 +51,13 @@ func TestSnapshotSaveKeepsANewerBackup(t *testing.T) {
 		a.save = c.sent
 		out, errText, code := program.Run(t, a.env(), "snapshot", "save", path, c.flag)
 		kept, _ := os.ReadFile(path) // it is missing after a failure
-		if code != c.code || !strings.Contains(out+errText, c.want) || bytes.Equal(kept, c.sent) != (code == cli.ExitOK) ||
-			strings.Contains(errText, "only its checksums") != (code == cli.ExitOK) {
-			t.Errorf("%s: exit code %d, %d bytes kept, %s%s", name, code, len(kept), out, errText)
+		clitest.CheckExit(t, name, code, c.code, out+errText)
+		assert.Contains(t, name+": output", out+errText, c.want)
+		assert.Equal(t, name+": the backup is kept", bytes.Equal(kept, c.sent), code == cli.ExitOK)
+		if code == cli.ExitOK {
+			assert.Contains(t, name+": stderr", errText, "only its checksums")
+		} else {
+			assert.Lacks(t, name+": stderr", errText, "only its checksums")
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -58,9 +59,10 @@ func TestRestoreShowsWhatTheNodesDo(t *testing.T) {
 	env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token}
 	term := &cli.Terminal{In: strings.NewReader(""), Out: io.Discard, Err: stderr, Env: func(name string) string { return env[name] }}
 	code := program.RunAt(term, []string{"snapshot", "restore", path, "--yes"})
-	if got := stderr.String(); code != cli.ExitOK || !strings.Contains(got, stderr.text) || strings.Contains(got, "n2") {
-		t.Errorf("%d %q", code, got)
-	}
+	got := stderr.String()
+	clitest.CheckExit(t, "restore", code, cli.ExitOK, got)
+	assert.Contains(t, "stderr", got, stderr.text)
+	assert.Lacks(t, "stderr", got, "n2")
 	if out, _, _ := program.Run(t, env, "cluster", "status"); !strings.Contains(out, stderr.text) {
 		t.Errorf("cluster status: %s", out)
 	}

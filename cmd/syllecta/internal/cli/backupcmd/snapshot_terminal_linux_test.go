@@ -2,6 +2,7 @@ package backupcmd
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"net/http"
 	"strings"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestRestoreFromAPipeIsConfirmed types at the terminal while standard input has the backup.
@@ -28,10 +30,10 @@ func TestRestoreFromAPipeIsConfirmed(t *testing.T) {
 		}
 		env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_ADMIN_TOKEN": clitest.Token, "TMPDIR": t.TempDir()}
 		_, errText, code := program.RunPiped(t, env, bytes.NewReader(backupUnderKEK(t)), tty.Name(), "snapshot", "restore", "-")
-		if code != want || restored.Load() != (want == cli.ExitOK) || !strings.Contains(errText, "warning: another key\n"+
-			"This replaces all data") {
-			t.Errorf("%q: exit code %d, %s", typed, code, errText)
-		}
+		what := fmt.Sprintf("typed %q", typed)
+		clitest.CheckExit(t, what, code, want, errText)
+		assert.Equal(t, what+": restored", restored.Load(), want == cli.ExitOK)
+		assert.Contains(t, what+": stderr", errText, "warning: another key\nThis replaces all data")
 		if _, errText, code = program.RunPiped(t, env, tty, "", "snapshot", "verify", "-"); code != cli.ExitUsage || !strings.Contains(errText, "from a terminal") {
 			t.Errorf("a terminal as the input: exit code %d, %s", code, errText)
 		}

@@ -20,6 +20,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/words"
 	"github.com/syllecta/syllecta/snapshot"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -112,9 +113,9 @@ func TestSnapshotSave(t *testing.T) {
 	out, errText, code := program.Run(t, a.env(), "snapshot", "save", path)
 	want := fmt.Sprintf("saved %s: %s, 1 record, 0 locks, from cluster blue at index 3\n",
 		path, words.Size(int64(len(a.save))))
-	if code != cli.ExitOK || out != want || errText != "" {
-		t.Errorf("%d %q %q", code, out, errText)
-	}
+	assert.Equal(t, "exit code", code, cli.ExitOK)
+	assert.Equal(t, "stdout", out, want)
+	assert.Equal(t, "stderr", errText, "")
 	got, err := os.ReadFile(path)
 	if err != nil || !bytes.Equal(got, a.save) {
 		t.Errorf("%d bytes kept, %v", len(got), err)
@@ -174,23 +175,26 @@ func TestSnapshotRestore(t *testing.T) {
 		"webhook deliveries are held, 1 event queued; to resume them, run: syllecta cluster release-deliveries\n" {
 		t.Errorf("%d %q", code, out)
 	}
-	if !bytes.Equal(a.restored, a.save) || a.query != "otherCluster=true" || a.tokens[0] != "Bearer "+clitest.Token {
-		t.Errorf("the leader got %d bytes, query %q, tokens %q", len(a.restored), a.query, a.tokens)
+	if !bytes.Equal(a.restored, a.save) {
+		t.Fatalf("the leader got %d bytes that differ from the backup's %d", len(a.restored), len(a.save))
 	}
+	assert.Equal(t, "query", a.query, "otherCluster=true")
+	assert.Equal(t, "token", a.tokens[0], "Bearer "+clitest.Token)
 	_, _, code = program.Run(t, a.env(), "snapshot", "restore", path, "--yes", "--json")
 	if code != cli.ExitOK || a.query != "" {
 		t.Errorf("%d, query %q", code, a.query)
 	}
 	for epoch, want := range map[string]int{"4097": cli.ExitUsage, "-1": cli.ExitUsage, "3": cli.ExitOK} {
 		_, errText, code := program.Run(t, a.env(), "snapshot", "restore", path, "--yes", "--min-epoch", epoch)
-		if code != want || code == cli.ExitOK && a.query != "minEpoch=3" {
-			t.Errorf("--min-epoch %s: %d %s, query %q", epoch, code, errText, a.query)
+		clitest.CheckExit(t, "--min-epoch "+epoch, code, want, errText)
+		if code == cli.ExitOK {
+			assert.Equal(t, "query for --min-epoch "+epoch, a.query, "minEpoch=3")
 		}
 	}
 	out, _, code = program.Run(t, a.env(), "snapshot", "restore", path, "--yes", "--revive-keys")
-	if code != cli.ExitOK || a.query != "reviveKeys=true" || !strings.Contains(out, "are valid again: key_1") {
-		t.Errorf("%d, query %q, %s", code, a.query, out)
-	}
+	clitest.CheckExit(t, "--revive-keys", code, cli.ExitOK, out)
+	assert.Equal(t, "--revive-keys: query", a.query, "reviveKeys=true")
+	assert.Contains(t, "--revive-keys: stdout", out, "are valid again: key_1")
 }
 
 // TestRevokedSince compares the keys of a backup with what the cluster's audit log says.
@@ -234,9 +238,12 @@ func TestSnapshotInspect(t *testing.T) {
 	out, _, code = program.Run(t, nil, "snapshot", "inspect", path, "--json")
 	var shown fileJSON
 	err := json.Unmarshal([]byte(out), &shown)
-	if err != nil || code != cli.ExitOK || shown.Records != 1 || shown.Index != 3 ||
-		shown.Backup.ClusterName != "blue" || shown.Bytes != int64(len(whole)) {
-		t.Errorf("%d %+v, %v", code, shown, err)
+	clitest.MustExit(t, "inspect --json", code, cli.ExitOK, out)
+	if assert.NoError(t, "decoding "+out, err) {
+		assert.Equal(t, "records", shown.Records, 1)
+		assert.Equal(t, "index", shown.Index, 3)
+		assert.Equal(t, "cluster name", shown.Backup.ClusterName, "blue")
+		assert.Equal(t, "bytes", shown.Bytes, int64(len(whole)))
 	}
 	out, _, code = program.Run(t, nil, "snapshot", "verify", path)
 	want := fmt.Sprintf("%s is complete and undamaged: %d bytes, 1 record, 0 locks\n", path, len(whole))
