@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestLogStoreConvert(t *testing.T) {
@@ -17,9 +18,10 @@ func TestLogStoreConvert(t *testing.T) {
 	run := func(words string, args ...string) {
 		t.Helper()
 		out, errText, code := program.Run(t, nil, append([]string{"log-store", "convert", "--data-dir", dir}, args...)...)
-		if code != cli.ExitOK || errText != "" || !strings.Contains(out, words) {
-			t.Errorf("%v: %d, %q, %q does not say %q", args, code, errText, out, words)
-		}
+		what := strings.Join(args, " ")
+		assert.Equal(t, what+": exit code", code, cli.ExitOK)
+		assert.Equal(t, what+": stderr", errText, "")
+		assert.Contains(t, what+": stdout", out, words)
 	}
 	first, second := "wal", "boltdb"
 	if at("wal") {
@@ -41,9 +43,11 @@ func TestLogStoreConvert(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &report); err != nil || code != cli.ExitOK {
 		t.Fatalf("%d %v\n%s", code, err, out)
 	}
-	if !report.Done || report.From != second || report.To != first || report.Entries == 0 || report.FirstIndex != 1 {
-		t.Errorf("%+v", report)
-	}
+	assert.Equal(t, "Done", report.Done, true)
+	assert.Equal(t, "From", report.From, second)
+	assert.Equal(t, "To", report.To, first)
+	assert.NotEqual(t, "Entries", report.Entries, 0)
+	assert.Equal(t, "FirstIndex", report.FirstIndex, 1)
 }
 
 func TestLogStoreConvertRefused(t *testing.T) {

@@ -12,6 +12,8 @@ import (
 
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
+	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -70,9 +72,11 @@ func TestRecoverVerb(t *testing.T) {
 	}
 
 	out, _, code = program.Run(t, nil, "recover", "--data-dir", dir, "--yes")
-	if _, err := os.Stat(plan); err != nil || code != cli.ExitOK || !strings.Contains(out, "\nPrepared.") {
-		t.Fatalf("%d %v\n%s", code, err, out)
+	clitest.MustExit(t, "recover --yes", code, cli.ExitOK, out)
+	if _, err := os.Stat(plan); err != nil {
+		t.Fatalf("the plan: %v\n%s", err, out)
 	}
+	assert.MustMatch(t, out, `\nPrepared\.`)
 	if out, _, _ = program.Run(t, nil, "recover", "--data-dir", dir); !strings.Contains(out, "is already prepared") {
 		t.Errorf("it does not tell of the plan:\n%s", out)
 	}
@@ -83,10 +87,18 @@ func TestRecoverVerb(t *testing.T) {
 	if err := json.Unmarshal([]byte(out), &report); err != nil || code != cli.ExitOK {
 		t.Fatalf("%d %v\n%s", code, err, out)
 	}
-	if report.NodeID != "node1" || report.ClusterID == "" || report.LastIndex == 0 || report.LastTerm == 0 ||
-		report.NewEpoch != 2 || !report.Prepared || len(report.Members) != 1 || !report.Members[0].Voter ||
-		report.Members[0].Address != address || len(report.Peers) != 2 || report.Peers[1].Address != "10.0.0.2:4100" {
-		t.Errorf("%s", out)
+	assert.Equal(t, "NodeID", report.NodeID, "node1")
+	assert.NotEqual(t, "ClusterID", report.ClusterID, "")
+	assert.NotEqual(t, "LastIndex", report.LastIndex, 0)
+	assert.NotEqual(t, "LastTerm", report.LastTerm, 0)
+	assert.Equal(t, "NewEpoch", report.NewEpoch, 2)
+	assert.Equal(t, "Prepared", report.Prepared, true)
+	if assert.Equal(t, "members", len(report.Members), 1) {
+		assert.Equal(t, "the member votes", report.Members[0].Voter, true)
+		assert.Equal(t, "the member's address", report.Members[0].Address, address)
+	}
+	if assert.Equal(t, "peers", len(report.Peers), 2) {
+		assert.Equal(t, "the second peer's address", report.Peers[1].Address, "10.0.0.2:4100")
 	}
 }
 
