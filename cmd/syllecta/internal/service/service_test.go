@@ -8,6 +8,7 @@ import (
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestSettingsOfTheService(t *testing.T) {
@@ -21,9 +22,11 @@ EnvironmentFiles=` + variables + " (ignore_errors=no)\nProtectHome=yes\n")
 		t.Fatal(err)
 	}
 	n, err := s.Settings()
-	if err != nil || n.Cluster.NodeID != "n2" || n.Cluster.DataDir != `/home/a "b"` || n.LogLevel != "warn" || !n.Cluster.NonVoter {
-		t.Errorf("got %v, %v", n.Changed, err)
-	}
+	assert.Must(t, err)
+	assert.Equal(t, "NodeID", n.Cluster.NodeID, "n2")
+	assert.Equal(t, "DataDir", n.Cluster.DataDir, `/home/a "b"`)
+	assert.Equal(t, "LogLevel", n.LogLevel, "warn")
+	assert.Equal(t, "NonVoter", n.Cluster.NonVoter, true)
 	if s.Reaches(n) == nil {
 		t.Error("the service reaches /home")
 	}
