@@ -15,30 +15,45 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestScenarios(t *testing.T) {
 	t.Parallel()
-	for scenario, check := range map[string]func(r *Result) bool{
-		scenarioClaim: func(r *Result) bool { return r.Outcomes == Outcomes{Locked: r.Requests} },
-		scenarioComplete: func(r *Result) bool {
+	for scenario, check := range map[string]func(t *testing.T, r *Result){
+		scenarioClaim: func(t *testing.T, r *Result) {
+			assert.Equal(t, "Outcomes", r.Outcomes, Outcomes{Locked: r.Requests})
+		},
+		scenarioComplete: func(t *testing.T, r *Result) {
 			o := r.Outcomes
+			assert.Greater(t, "Locked", o.Locked, 0)
+			assert.Greater(t, "Stored", o.Stored, 0)
+			assert.Equal(t, "Locked + Stored", o.Locked+o.Stored, r.Requests)
 			// On each connection the claim of the first PUT may be in the warm-up, and the PUT of the last claim nowhere.
 			more := max(o.Locked-o.Stored, o.Stored-o.Locked)
-			return o.Locked > 0 && o.Stored > 0 && o.Locked+o.Stored == r.Requests && more <= int64(r.Connections) &&
-				len(r.LatencyMsByCall) == 2 && r.LatencyMsByCall["put"].Max > 0
+			assert.AtMost(t, "difference between Locked and Stored", more, int64(r.Connections))
+			if assert.Equal(t, "calls with latencies", len(r.LatencyMsByCall), 2) {
+				assert.Greater(t, "slowest PUT in ms", r.LatencyMsByCall["put"].Max, 0)
+			}
 		},
-		scenarioReplay: func(r *Result) bool { return r.Outcomes == Outcomes{Cached: r.Requests} },
-		scenarioContend: func(r *Result) bool {
+		scenarioReplay: func(t *testing.T, r *Result) {
+			assert.Equal(t, "Outcomes", r.Outcomes, Outcomes{Cached: r.Requests})
+		},
+		scenarioContend: func(t *testing.T, r *Result) {
 			o := r.Outcomes
-			return o.Locked > 0 && o.InProgress > 0 && o.Released > 0 && o.Locked+o.InProgress+o.Released == r.Requests
+			assert.Greater(t, "Locked", o.Locked, 0)
+			assert.Greater(t, "InProgress", o.InProgress, 0)
+			assert.Greater(t, "Released", o.Released, 0)
+			assert.Equal(t, "Locked + InProgress + Released", o.Locked+o.InProgress+o.Released, r.Requests)
 		},
-		scenarioMixed: func(r *Result) bool {
+		scenarioMixed: func(t *testing.T, r *Result) {
 			o := r.Outcomes
-			return o.Locked+o.Cached+o.InProgress == r.Requests && o.Locked > 0
+			assert.Equal(t, "Locked + Cached + InProgress", o.Locked+o.Cached+o.InProgress, r.Requests)
+			assert.Greater(t, "Locked", o.Locked, 0)
 		},
-		scenarioBatch: func(r *Result) bool {
-			return r.Outcomes == Outcomes{Locked: 7 * r.Requests} && r.Operations == 7*r.Requests
+		scenarioBatch: func(t *testing.T, r *Result) {
+			assert.Equal(t, "Outcomes", r.Outcomes, Outcomes{Locked: 7 * r.Requests})
+			assert.Equal(t, "Operations", r.Operations, 7*r.Requests)
 		},
 	} {
 		t.Run(scenario, func(t *testing.T) {
@@ -48,15 +63,15 @@ func TestScenarios(t *testing.T) {
 			o.Keys = map[bool]int{true: 1, false: 50}[scenario == scenarioContend]
 			o.KeyBytes = 64
 			r := mustMeasure(t, f.cluster(), o)
-			if len(r.Errors) != 0 || !check(r) {
-				t.Errorf("got %+v", r)
-			}
+			checkNoErrors(t, r.Errors)
+			check(t, r)
 			if got, want := r.Operations, r.Outcomes.Locked+r.Outcomes.Cached+r.Outcomes.InProgress; got != want {
 				t.Errorf("got %d operations, want %d", got, want)
 			}
-			if r.Leader != f.nodes[0].URL || r.ServerNodes != 2 || r.ServerMaxRSSBytes != 1001 || r.ServerCPUMicrosPerRequest <= 0 {
-				t.Errorf("got %+v", r)
-			}
+			assert.Equal(t, "Leader", r.Leader, f.nodes[0].URL)
+			assert.Equal(t, "ServerNodes", r.ServerNodes, 2)
+			assert.Equal(t, "ServerMaxRSSBytes", r.ServerMaxRSSBytes, 1001)
+			assert.Greater(t, "ServerCPUMicrosPerRequest", r.ServerCPUMicrosPerRequest, 0)
 			f.checkKeys(scenario)
 		})
 	}
@@ -82,9 +97,9 @@ func TestCreatesItsKey(t *testing.T) {
 	f := newFakeCluster(t, 3, 0)
 	f.leader.Store(2)
 	r := mustMeasure(t, f.withAdmin(f.nodes[0]), moment(scenarioClaim))
-	if len(r.Errors) != 0 || r.ServerNodes != 3 || r.Leader != f.nodes[2].URL {
-		t.Errorf("got %+v", r)
-	}
+	checkNoErrors(t, r.Errors)
+	assert.Equal(t, "ServerNodes", r.ServerNodes, 3)
+	assert.Equal(t, "Leader", r.Leader, f.nodes[2].URL)
 	want := []string{
 		"GET /v1/admin/cluster", "POST /v1/admin/tenants", "POST /v1/admin/tenants/bench/keys", "POST /v1/admin/tenants",
 		"POST /v1/admin/tenants/bench-2/keys", "GET /v1/admin/cluster", "DELETE /v1/admin/tenants/bench-2/keys/key_9",
@@ -103,15 +118,18 @@ func TestNeedsOneOfItsServers(t *testing.T) {
 	f.dead.Store(1)
 	f.leader.Store(1)
 	c := f.withAdmin(f.nodes...)
-	if r := mustMeasure(t, c, moment(scenarioClaim)); len(r.Errors) != 0 || r.ServerNodes != 1 || r.Leader != f.nodes[1].URL {
-		t.Errorf("got %+v", r)
-	}
+	r := mustMeasure(t, c, moment(scenarioClaim))
+	checkNoErrors(t, r.Errors)
+	assert.Equal(t, "ServerNodes", r.ServerNodes, 1)
+	assert.Equal(t, "Leader", r.Leader, f.nodes[1].URL)
 	f.dead.Store(2)
 	_, err := measureFor(t.Context(), t, c, moment(scenarioClaim))
 	var unreachable *client.Error
-	if !errors.As(err, &unreachable) || unreachable.Status != 0 || !strings.HasPrefix(err.Error(), "creating an API key") {
-		t.Errorf("none is left: got %v", err)
+	if !errors.As(err, &unreachable) {
+		t.Fatalf("none is left: got %v, want a *client.Error", err)
 	}
+	assert.Equal(t, "none is left: status", unreachable.Status, 0)
+	assert.HasPrefix(t, "none is left: error", err.Error(), "creating an API key")
 }
 
 func TestFollowsTheLeader(t *testing.T) {
@@ -125,9 +143,9 @@ func TestFollowsTheLeader(t *testing.T) {
 		return false
 	}
 	r := mustMeasure(t, f.cluster(), moment(scenarioClaim))
-	if len(r.Errors) != 0 || r.LeaderChanges != 1 || r.Leader != f.nodes[2].URL {
-		t.Errorf("got %+v", r)
-	}
+	checkNoErrors(t, r.Errors)
+	assert.Equal(t, "LeaderChanges", r.LeaderChanges, 1)
+	assert.Equal(t, "Leader", r.Leader, f.nodes[2].URL)
 }
 
 // TestFindsTheNextLeader takes the leader away.
@@ -146,9 +164,9 @@ func TestFindsTheNextLeader(t *testing.T) {
 	o := moment(scenarioComplete)
 	o.Duration = 3 * time.Second // must cover the search for the leader, also on a busy machine
 	r := mustMeasure(t, f.cluster(), o)
-	if r.Errors[kindConnection] == 0 || r.LeaderChanges != 1 || r.Leader != f.nodes[1].URL {
-		t.Errorf("got %+v", r)
-	}
+	assert.NotEqual(t, "connection errors", r.Errors[kindConnection], 0)
+	assert.Equal(t, "LeaderChanges", r.LeaderChanges, 1)
+	assert.Equal(t, "Leader", r.Leader, f.nodes[1].URL)
 }
 
 // TestKeepsTheKeyFromStrangers has the cluster redirect to a node that nobody named.
@@ -205,8 +223,9 @@ func TestCountsErrors(t *testing.T) {
 		return true
 	}
 	r, err := measureFor(t.Context(), t, f.cluster(), moment(scenarioClaim))
-	if err != nil || r.Errors["no_leader"] == 0 || r.Requests != 0 {
-		t.Errorf("got %+v, %v", r, err)
+	if assert.NoError(t, "measuring without a leader", err) {
+		assert.NotEqual(t, "no_leader errors", r.Errors["no_leader"], 0)
+		assert.Equal(t, "Requests", r.Requests, 0)
 	}
 	f.fault = func(_ int64, w http.ResponseWriter) bool {
 		refuse(w, 400, `{"status":400,"detail":"the ttlSeconds","code":"invalid_field"}`)
@@ -232,9 +251,10 @@ func TestTLS(t *testing.T) {
 	c.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
 	c.TLS.RootCAs.AddCert(f.nodes[0].Certificate())
 	r := mustMeasure(t, c, moment(scenarioComplete))
-	if len(r.Errors) != 0 || r.Outcomes.Stored == 0 || r.ServerNodes != 2 || r.Leader != f.nodes[1].URL {
-		t.Errorf("got %+v", r)
-	}
+	checkNoErrors(t, r.Errors)
+	assert.NotEqual(t, "Stored", r.Outcomes.Stored, 0)
+	assert.Equal(t, "ServerNodes", r.ServerNodes, 2)
+	assert.Equal(t, "Leader", r.Leader, f.nodes[1].URL)
 	_, err := measureFor(t.Context(), t, f.cluster(), moment(scenarioClaim))
 	if unknown := (x509.UnknownAuthorityError{}); !errors.As(err, &unknown) {
 		t.Errorf("without its CA: got %v", err)
@@ -262,9 +282,9 @@ func TestOpenLoop(t *testing.T) {
 	o := moment(scenarioClaim)
 	o.Rate = 200
 	r := mustMeasure(t, f.cluster(), o)
-	if r.Rate != 200 || r.Requests+r.Unsent != 60 || r.DurationSeconds < 0.3 {
-		t.Errorf("got %+v", r)
-	}
+	assert.Equal(t, "Rate", r.Rate, 200)
+	assert.Equal(t, "sent and unsent requests", r.Requests+r.Unsent, 60)
+	assert.AtLeast(t, "DurationSeconds", r.DurationSeconds, 0.3)
 }
 
 // TestInterrupted ends runs of an hour: one while it measures, which returns what it has seen, one before.
@@ -282,11 +302,21 @@ func TestInterruptedRun(t *testing.T) {
 		o := moment(scenarioClaim)
 		o.Connections, o.Duration, o.WarmUp, o.Timeout = 2, time.Hour, warmUp, time.Minute
 		r, err := measureFor(ctx, t, f.cluster(), o)
-		if measured && (err != nil || r.Requests < 49 || r.DurationSeconds > 3000 || r.ServerNodes != 1) {
-			t.Errorf("got %+v, %v", r, err)
+		if measured && assert.NoError(t, "interrupted in the measurement", err) {
+			assert.AtLeast(t, "Requests", r.Requests, 49)
+			assert.AtMost(t, "DurationSeconds", r.DurationSeconds, 3000)
+			assert.Equal(t, "ServerNodes", r.ServerNodes, 1)
 		}
 		if !measured && !errors.Is(err, context.Canceled) {
 			t.Errorf("interrupted in the warm-up: got %+v, %v", r, err)
 		}
+	}
+}
+
+// checkNoErrors checks that a run has counted no errors of any kind.
+func checkNoErrors(t *testing.T, counts map[string]int64) {
+	t.Helper()
+	if len(counts) != 0 {
+		t.Errorf("errors = %v, want none", counts)
 	}
 }

@@ -3,11 +3,14 @@ package bench
 import (
 	"bufio"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // scriptedWire is a wire whose node answers every request with the same bytes and hangs up at the end of a test.
@@ -36,9 +39,15 @@ func TestWireReadsReplies(t *testing.T) {
 		},
 	} {
 		r, err := scriptedWire(t, answer).do(callClaim, []byte("{}"), time.Now())
-		if err != nil || r.status != want.status || r.location != want.location || r.closing != want.closing ||
-			string(r.body) != string(want.body) {
-			t.Errorf("%.60q: got %d %q %t %.60q, %v", answer, r.status, r.location, r.closing, r.body, err)
+		what := fmt.Sprintf("%.60q", answer)
+		if !assert.NoError(t, what, err) {
+			continue
+		}
+		assert.Equal(t, what+": status", r.status, want.status)
+		assert.Equal(t, what+": location", r.location, want.location)
+		assert.Equal(t, what+": closing", r.closing, want.closing)
+		if string(r.body) != string(want.body) {
+			t.Errorf("%s: body = %.60q (%d bytes), want %.60q (%d bytes)", what, r.body, len(r.body), want.body, len(want.body))
 		}
 	}
 }

@@ -214,8 +214,12 @@ func (f *fakeCluster) claim(c claimed) string {
 func fakeToken(key string) string { return key[len(key)-tokenBytes:] }
 
 func (f *fakeCluster) checkToken(c claimed, wanted bool) {
-	if wanted && c.Token != fakeToken(c.Key) || !wanted && c.Token != "" {
-		f.t.Errorf("key %s comes with token %q", c.Key, c.Token)
+	want := ""
+	if wanted {
+		want = fakeToken(c.Key)
+	}
+	if c.Token != want {
+		f.t.Errorf("key %s comes with token %q, want %q", c.Key, c.Token, want)
 	}
 }
 

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // slowNode answers claims on a connection, each after that time.
@@ -85,9 +87,9 @@ func TestClosedLoopCountsFromTheSending(t *testing.T) {
 		c.hangUp()
 		synctest.Wait()
 		h := counts.latencies[callClaim]
-		if h.TotalCount() != 4 || (h.Max()+500)/1000 != 250 || (h.Min()+500)/1000 != 250 {
-			t.Errorf("got %d latencies from %d to %d µs", h.TotalCount(), h.Min(), h.Max())
-		}
+		assert.Equal(t, "latencies", h.TotalCount(), 4)
+		assert.Equal(t, "highest latency in ms", (h.Max()+500)/1000, 250)
+		assert.Equal(t, "lowest latency in ms", (h.Min()+500)/1000, 250)
 	})
 }
 
@@ -124,9 +126,10 @@ func TestOpenLoopSharesTheSchedule(t *testing.T) {
 			}
 			want += 125 * time.Millisecond
 		}
-		if unsent, err := p.end(); want != time.Second || unsent != 0 || err != nil {
-			t.Errorf("%s of the schedule were sent, %d requests not, %v", want, unsent, err)
-		}
+		unsent, err := p.end()
+		assert.NoError(t, "ending the schedule", err)
+		assert.Equal(t, "sent part of the schedule", want, time.Second)
+		assert.Equal(t, "unsent requests", unsent, 0)
 	})
 }
 

@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func testWorkload(t *testing.T, scenario string) *workload {
@@ -26,9 +28,12 @@ func TestMixedIsMixed(t *testing.T) {
 	for range draws {
 		call, text := s.next()
 		var c claimed
-		if err := json.Unmarshal(text, &c); err != nil || call != callClaim || len(c.Key) != 32 || c.Scope != `s"` {
+		if err := json.Unmarshal(text, &c); err != nil {
 			t.Fatalf("%s %s: %v", call, text, err)
 		}
+		assert.MustEqual(t, "call", call, callClaim)
+		assert.MustEqual(t, "length of the key "+c.Key, len(c.Key), 32)
+		assert.MustEqual(t, "scope", c.Scope, `s"`)
 		kinds[c.Key[runNameBytes]]++
 	}
 	for kind, want := range map[byte]int{freshKey: 70, keptKey: 25, heldKey: 5} {
@@ -49,9 +54,11 @@ func TestNewKeysAreNew(t *testing.T) {
 			for range 100 {
 				call, text := s.next()
 				var c claimed
-				if err := json.Unmarshal(text, &c); err != nil || call != callBatch || len(c.Records) != 5 {
+				if err := json.Unmarshal(text, &c); err != nil {
 					t.Fatalf("%s %s: %v", call, text, err)
 				}
+				assert.MustEqual(t, "call", call, callBatch)
+				assert.MustEqual(t, "records", len(c.Records), 5)
 				for _, r := range c.Records {
 					seen[r.Key] = true
 				}
@@ -81,16 +88,17 @@ func TestTwoStepsGoTogether(t *testing.T) {
 		return c
 	}
 	step(callClaim, outcomeLocked, `{"cached":false,"locked":true,"token":"`+token+`","fence":1}`)
-	if c := step(callPut, outcomeSaved, `{"ok":true}`); c.Token != token || len(c.Body) != 200 || keys[0] != keys[1] {
-		t.Errorf("the PUT after the claim of %s is %+v", keys[0], c)
-	}
+	put := step(callPut, outcomeSaved, `{"ok":true}`)
+	assert.Equal(t, "the PUT's token", put.Token, token)
+	assert.Equal(t, "bytes of the PUT's body", len(put.Body), 200)
+	assert.Equal(t, "the PUT's key", keys[1], keys[0])
 	step(callClaim, outcomeFailed, "")                                          // an answer that was lost
 	step(callClaim, outcomeLocked, `{"cached":false,"locked":true,"token":"0f`) // cut short
 	step(callClaim, outcomeInProgress, `{"cached":false,"locked":false}`)
 	step(callClaim, outcomeLocked, `{"cached":false,"locked":true,"token":"`+token+`"}`)
 	step(callPut, outcomeFailed, "")
 	step(callClaim, outcomeLocked, "{}")
-	if want := keys[0]; keys[2] == want || keys[5] != keys[6] || keys[7] == keys[6] {
-		t.Errorf("got the keys %q", keys)
-	}
+	assert.NotEqual(t, "key after a successful PUT", keys[2], keys[0])
+	assert.Equal(t, "the second PUT's key", keys[6], keys[5])
+	assert.NotEqual(t, "key after a failed PUT", keys[7], keys[6])
 }

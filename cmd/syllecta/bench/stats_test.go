@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestOutcomeOf(t *testing.T) {
@@ -39,9 +41,10 @@ func TestBatchesAreCountedByTheClaim(t *testing.T) {
 		`{"cached":false,"locked":false},{"cached":false,"locked":true},` +
 		`{"status":429,"code":"usage_limit_exceeded"},{"code":"usage_limit_exceeded","status":429}]}`))
 	o := counts.outcomes
-	if counts.operations() != 4 || o[outcomeLocked] != 2 || o[outcomeCached] != 1 || o[outcomeInProgress] != 1 {
-		t.Errorf("got %v", o)
-	}
+	assert.Equal(t, "operations", counts.operations(), 4)
+	assert.Equal(t, "locked", o[outcomeLocked], 2)
+	assert.Equal(t, "cached", o[outcomeCached], 1)
+	assert.Equal(t, "in progress", o[outcomeInProgress], 1)
 	if want := map[string]int64{"usage_limit_exceeded": 2}; !maps.Equal(counts.errors, want) {
 		t.Errorf("got %v", counts.errors)
 	}
@@ -57,15 +60,17 @@ func TestStatsAddUp(t *testing.T) {
 	}
 	answered, failed := ts.progress()
 	all := ts.total()
-	if answered != 6*statsShards || failed != 3*statsShards || all.answered != answered || all.failed != failed ||
-		all.errors["busy"] != failed || all.outcomes[outcomeSaved] != 3*statsShards {
-		t.Errorf("got %d and %d, %+v", answered, failed, all)
-	}
+	assert.Equal(t, "answered so far", answered, 6*statsShards)
+	assert.Equal(t, "failed so far", failed, 3*statsShards)
+	assert.Equal(t, "answered in total", all.answered, answered)
+	assert.Equal(t, "failed in total", all.failed, failed)
+	assert.Equal(t, "busy errors", all.errors["busy"], failed)
+	assert.Equal(t, "saved", all.outcomes[outcomeSaved], 3*statsShards)
 	claims, puts := all.latencies[callClaim], all.latencies[callPut]
-	if claims.TotalCount() != 3*statsShards || claims.Min() != 1 || puts.Min() < maxLatency.Microseconds()*999/1000 ||
-		all.latency().TotalCount() != answered {
-		t.Errorf("claims %d from %d µs, puts from %d µs", claims.TotalCount(), claims.Min(), puts.Min())
-	}
+	assert.Equal(t, "latencies of claims", claims.TotalCount(), 3*statsShards)
+	assert.Equal(t, "fastest claim in µs", claims.Min(), 1)
+	assert.AtLeast(t, "fastest PUT in µs", puts.Min(), maxLatency.Microseconds()*999/1000)
+	assert.Equal(t, "latencies in total", all.latency().TotalCount(), answered)
 }
 
 func TestErrorKindsAreBounded(t *testing.T) {
