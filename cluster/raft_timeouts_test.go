@@ -25,9 +25,9 @@ func TestSimTimeoutsKeepSnapshotSettings(t *testing.T) {
 		defer done.Store(true)
 		adapting.Go(func() {
 			for !done.Load() {
-				n.raftTimeouts.note(time.Now())
+				n.raftTimeouts.noteStarvation(time.Now())
 				n.raftTimeouts.adaptTimeouts()
-				n.raftTimeouts.note(time.Time{})
+				n.raftTimeouts.noteStarvation(time.Time{})
 				n.raftTimeouts.adaptTimeouts()
 			}
 		})

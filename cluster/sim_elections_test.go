@@ -59,7 +59,7 @@ func TestSimStrainedLeader(t *testing.T) {
 		leader := c.waitLeader()
 		n := leader.process.Load()
 		term := n.raft.CurrentTerm()
-		n.raftTimeouts.note(time.Now())
+		n.raftTimeouts.noteStarvation(time.Now())
 		time.Sleep(baseHeartbeatTimeout) // until no heartbeat is in flight that raft waits for
 		for _, s := range c.others(leader) {
 			c.net.delay(s.addr, leader.addr, baseLeaderLease+100*time.Millisecond)
@@ -83,7 +83,7 @@ func TestSimStrainedFollower(t *testing.T) {
 			return [2]time.Duration{c.HeartbeatTimeout, c.ElectionTimeout}
 		}
 		usual := timeouts()
-		n.raftTimeouts.note(time.Now())
+		n.raftTimeouts.noteStarvation(time.Now())
 		time.Sleep(2 * starvationProbeEvery)
 		if got := timeouts(); got != [2]time.Duration{starvedBackoff * usual[0], starvedBackoff * usual[1]} {
 			t.Errorf("timeouts %v, usually %v", got, usual)
