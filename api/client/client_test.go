@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const testToken = "ck_test"
@@ -339,8 +340,9 @@ func TestSnapshotsAreStreams(t *testing.T) {
 		t.Errorf("got %d bytes, %v", n, err)
 	}
 	done, err := c.RestoreSnapshot(t.Context(), strings.NewReader("a backup"), types.SnapshotRestore{})
-	if err != nil || done.Records != 3 || leader.got()[0] != "POST /v1/admin/snapshot?ticket=t a backup "+testToken {
-		t.Errorf("got %v, %v; the leader got %q", done, err, leader.got())
+	if assert.NoError(t, "RestoreSnapshot", err) {
+		assert.Equal(t, "restored records", done.Records, 3)
+		assert.Equal(t, "the leader's request", leader.got()[0], "POST /v1/admin/snapshot?ticket=t a backup "+testToken)
 	}
 }
 
@@ -489,8 +491,9 @@ func TestTimes(t *testing.T) {
 	t.Parallel()
 	const text = `{"id":"","name":"","hint":"","scopes":null,"createdAt":"2026-11-23T10:00:00.000Z"}`
 	var key types.Key
-	if err := json.Unmarshal([]byte(text), &key); err != nil || key.CreatedAt.String() != "2026-11-23T10:00:00.000Z" || key.ExpiresAt.String() != "" {
-		t.Errorf("got %v, %v", key, err)
+	if assert.NoError(t, "decoding the key", json.Unmarshal([]byte(text), &key)) {
+		assert.Equal(t, "CreatedAt", key.CreatedAt.String(), "2026-11-23T10:00:00.000Z")
+		assert.Equal(t, "ExpiresAt", key.ExpiresAt.String(), "")
 	}
 	if again, err := json.Marshal(key); err != nil || string(again) != text {
 		t.Errorf("got %s, %v", again, err)
@@ -513,8 +516,11 @@ func TestOptions(t *testing.T) {
 	}
 	t.Setenv("SYLLECTA_SERVER", "http://a, https://b")
 	c, err := New()
-	if err != nil || c.token != "ck_env" || len(c.servers) != 2 || c.servers[1].Host != "b" {
-		t.Errorf("got %+v, %v", c, err)
+	if assert.NoError(t, "New", err) {
+		assert.Equal(t, "token", c.token, "ck_env")
+		if assert.Equal(t, "servers", len(c.servers), 2) {
+			assert.Equal(t, "second host", c.servers[1].Host, "b")
+		}
 	}
 	if _, err := New(WithCAFile("client.go")); err == nil || !strings.Contains(err.Error(), "no certificate") {
 		t.Errorf("a CA file without certificates: got %v", err)
