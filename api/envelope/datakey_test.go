@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // newDataKey draws a data key for a binding.
@@ -152,18 +153,24 @@ func TestRotation(t *testing.T) {
 		t.Error(err)
 	}
 	_, err = after.Unwrap("ten_1", wrappedBefore)
-	if !errors.Is(err, ErrNoKEK) || errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "old is missing") {
-		t.Errorf("without the old key: got %v", err)
+	assert.ErrorIs(t, "without the old key", err, ErrNoKEK)
+	if errors.Is(err, ErrDamaged) {
+		t.Errorf("without the old key: error = %v, want anything but ErrDamaged", err)
 	}
+	assert.ErrorContains(t, err, "old is missing")
 	again, changed, err := both.Rewrap("ten_1", wrappedBefore)
-	if under, _ := WrappedUnder(again); err != nil || !changed || under != "new" {
-		t.Errorf("wrapped again: under %q, %v, %v", under, changed, err)
+	if assert.NoError(t, "wrapping again", err) {
+		under, _ := WrappedUnder(again)
+		assert.Equal(t, "wrapped again: changed", changed, true)
+		assert.Equal(t, "wrapped again: KEK", under, "new")
 	}
 	if rewrapped, err := after.Unwrap("ten_1", again); err != nil || *rewrapped != *key {
 		t.Errorf("wrapped again, it is another key: %v", err)
 	}
-	if same, changed, err := both.Rewrap("ten_1", again); err != nil || changed || !bytes.Equal(same, again) {
-		t.Errorf("wrapped a third time: %v, %v", changed, err)
+	same, changed, err := both.Rewrap("ten_1", again)
+	if assert.NoError(t, "wrapping a third time", err) {
+		assert.Equal(t, "wrapped a third time: changed", changed, false)
+		assert.SliceEqual(t, "wrapped a third time: key", same, again)
 	}
 	if _, _, err := both.Rewrap("ten_2", wrappedBefore); !errors.Is(err, ErrDamaged) {
 		t.Errorf("wrapped again for another tenant: %v", err)
@@ -227,11 +234,23 @@ func FuzzOpen(f *testing.F) {
 	f.Add([]byte{sealedVersion})
 	f.Add(append([]byte{wrappedVersion, 5}, "kek_2"...))
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if plain, err := key.Open("p", b); err == nil != bytes.Equal(b, sealed) || err != nil && (plain != nil || !errors.Is(err, ErrDamaged)) {
-			t.Fatalf("opened %x: %q, %v", b, plain, err)
+		plain, err := key.Open("p", b)
+		switch {
+		case bytes.Equal(b, sealed):
+			assert.Must(t, err)
+		case !errors.Is(err, ErrDamaged):
+			t.Fatalf("opening %x: error = %v, want ErrDamaged", b, err)
+		case plain != nil:
+			t.Fatalf("opening %x: plaintext = %q, want nil", b, plain)
 		}
-		if k, err := keks.Unwrap("ten_1", b); err == nil != bytes.Equal(b, wrapped) || err != nil && k != nil {
-			t.Fatalf("unwrapped %x: %v", b, err)
+		k, err := keks.Unwrap("ten_1", b)
+		switch {
+		case bytes.Equal(b, wrapped):
+			assert.Must(t, err)
+		case err == nil:
+			t.Fatalf("unwrapping %x succeeded, want an error", b)
+		case k != nil:
+			t.Fatalf("unwrapping %x returned a key with the error %v, want nil", b, err)
 		}
 	})
 }

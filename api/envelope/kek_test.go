@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // testLine is a line of a file of keys. Keys of different numbers differ.
@@ -82,10 +84,10 @@ func TestParseKEKsRefuses(t *testing.T) {
 		"too many":              {manyLines(MaxKEKs + 1), "line 9: there are more than 8"},
 	} {
 		keks, err := ParseKEKs([]byte(c.content))
-		if err == nil || !strings.Contains(err.Error(), c.want) || keks != nil {
-			t.Errorf("%s: got %v, %v; want an error with %q", name, keks, err, c.want)
-		} else if strings.Contains(err.Error(), secret[:8]) {
-			t.Errorf("%s: the error shows a key: %v", name, err)
+		assert.Equal(t, name+": keys", keks, nil)
+		if assert.NotEqual(t, name+": error", err, nil) {
+			assert.Contains(t, name+": error", err.Error(), c.want)
+			assert.Lacks(t, name+": error", err.Error(), secret[:8])
 		}
 	}
 }
@@ -107,8 +109,15 @@ func TestLoadKEKs(t *testing.T) {
 			t.Fatal(err)
 		}
 		keks, err := LoadKEKs(path)
-		if want == "" && (err != nil || len(keks.IDs()) != 1) || want != "" && (err == nil || !strings.Contains(err.Error(), want)) {
-			t.Errorf("mode %04o: got %v, %v; want %q", mode, keks, err, want)
+		what := fmt.Sprintf("mode %04o", mode)
+		if want == "" {
+			if assert.NoError(t, what, err) {
+				assert.Equal(t, what+": keys", len(keks.IDs()), 1)
+			}
+			continue
+		}
+		if assert.NotEqual(t, what+": error", err, nil) {
+			assert.Contains(t, what+": error", err.Error(), want)
 		}
 	}
 	if err := os.Chmod(path, 0o600); err != nil {
@@ -131,9 +140,12 @@ func TestNewKEK(t *testing.T) {
 	for range 100 {
 		id, line := NewKEK()
 		keks, err := ParseKEKs([]byte(line))
-		if err != nil || !slices.Equal(keks.IDs(), []string{id}) || len(id) != len("kek_01234567") || seen[line] {
-			t.Fatalf("got %s with %v, %v", id, keks.IDs(), err)
+		assert.Must(t, err)
+		if !assert.SliceEqual(t, "ids", keks.IDs(), []string{id}) {
+			t.FailNow()
 		}
+		assert.MustEqual(t, id+": length", len(id), len("kek_01234567"))
+		assert.MustEqual(t, id+": seen before", seen[line], false)
 		seen[line] = true
 	}
 }
