@@ -1,9 +1,12 @@
 package openapicheck
 
 import (
+	"fmt"
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const document = `{
@@ -64,8 +67,11 @@ func TestCheck(t *testing.T) {
 			header.Set(c.header, "x")
 		}
 		err := d.Check(&Exchange{c.method, c.target, []byte(c.request), c.status, header, []byte(c.response)})
-		if (err == nil) != (c.want == "") || err != nil && !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s %s %s, %d %s: %v, want %q", c.method, c.target, c.request, c.status, c.response, err, c.want)
+		what := fmt.Sprintf("%s %s %s, %d %s", c.method, c.target, c.request, c.status, c.response)
+		if c.want == "" {
+			assert.NoError(t, what, err)
+		} else if assert.NotEqual(t, what+": error", err, nil) {
+			assert.Contains(t, what+": error", err.Error(), c.want)
 		}
 	}
 }
