@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestNewAPIKey(t *testing.T) {
@@ -14,9 +16,10 @@ func TestNewAPIKey(t *testing.T) {
 	seen := make(map[string]bool)
 	for range 200 {
 		secret, hint := New(rand.Reader)
-		if !WellFormed(secret) || seen[secret] || !strings.HasSuffix(secret, hint) || len(hint) != HintBytes {
-			t.Fatalf("key %q, hint %q", secret, hint)
-		}
+		assert.MustEqual(t, secret+": well formed", WellFormed(secret), true)
+		assert.MustEqual(t, secret+": seen before", seen[secret], false)
+		assert.MustEqual(t, secret+": length of the hint", len(hint), HintBytes)
+		assert.MustEqual(t, secret+": hint", hint, secret[len(secret)-HintBytes:])
 		seen[secret] = true
 	}
 	defer func() {
