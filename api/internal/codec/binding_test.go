@@ -9,6 +9,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // bindAs reads a body as an endpoint with that request type does.
@@ -26,17 +27,18 @@ func bindQueryAs[In any](raw string) (in In, p *problem.Problem) {
 func TestDecodeTenant(t *testing.T) {
 	t.Parallel()
 	got, p := bindAs[types.NewTenant]([]byte(`{"slug":"a-1","name":"Ä","monthlyClaims":9007199254740991}`))
-	if p != nil || got.Slug != "a-1" || got.Name != "Ä" || got.MonthlyClaims != 1<<53-1 {
-		t.Fatalf("got %+v, %+v", got, p)
-	}
+	assert.MustEqual(t, "problem", p, nil)
+	assert.Equal(t, "Slug", got.Slug, "a-1")
+	assert.Equal(t, "Name", got.Name, "Ä")
+	assert.Equal(t, "MonthlyClaims", got.MonthlyClaims, 1<<53-1)
 	change, p := bindAs[types.TenantChange]([]byte(`{"name":"","monthlyClaims":0}`))
-	if p != nil || change.Name == nil || change.MonthlyClaims == nil {
-		t.Fatalf("empty values are not taken for absent ones: %+v, %+v", change, p)
-	}
+	assert.MustEqual(t, "empty values: problem", p, nil)
+	assert.NotEqual(t, "empty values: Name", change.Name, nil)
+	assert.NotEqual(t, "empty values: MonthlyClaims", change.MonthlyClaims, nil)
 	change, p = bindAs[types.TenantChange]([]byte(`{"name":null,"monthlyClaims":null,"slug":null}`))
-	if p != nil || change.Name != nil || change.MonthlyClaims != nil {
-		t.Fatalf("nulls are not taken for absent: %+v, %+v", change, p)
-	}
+	assert.MustEqual(t, "nulls: problem", p, nil)
+	assert.Equal(t, "nulls: Name", change.Name, nil)
+	assert.Equal(t, "nulls: MonthlyClaims", change.MonthlyClaims, nil)
 	for body, detail := range map[string]string{
 		`{"slug":"A"}`:   "slug may contain only",
 		`{"slug":"a_b"}`: "slug may contain only",
@@ -77,8 +79,9 @@ func TestUnknownFields(t *testing.T) {
 		`{"x":1,"nme":"y","name":null}`: "`nme` is not a field of this request; did you mean `name`?",
 	} {
 		_, p := bindAs[types.TenantChange]([]byte(body))
-		if p == nil || p.Kind != problem.UnknownField || !strings.HasPrefix(p.Detail, detail) {
-			t.Errorf("%.40s: got %+v, want %q", body, p, detail)
+		if assert.NotEqual(t, body+": problem", p, nil) {
+			assert.Equal(t, body+": kind", p.Kind, problem.UnknownField)
+			assert.HasPrefix(t, body+": detail", p.Detail, detail)
 		}
 	}
 	if _, p := bindAs[types.TenantChange]([]byte(`{"nme":"x",}`)); p == nil || p.Kind != problem.InvalidJSON {
@@ -89,8 +92,10 @@ func TestUnknownFields(t *testing.T) {
 func TestBindingOfEmbeddedFields(t *testing.T) {
 	t.Parallel()
 	got, p := bindAs[types.EventReplay]([]byte(`{"limit":7,"provider":"stripe","to":"2026-11-29"}`))
-	if p != nil || got.Limit != 7 || got.Provider != "stripe" || got.To != "2026-11-29" {
-		t.Errorf("got %+v, %+v", got, p)
+	if assert.Equal(t, "problem", p, nil) {
+		assert.Equal(t, "Limit", got.Limit, 7)
+		assert.Equal(t, "Provider", got.Provider, "stripe")
+		assert.Equal(t, "To", got.To, "2026-11-29")
 	}
 	for body, detail := range map[string]string{
 		`{"providr":"x"}`:                 "`providr` is not a field of this request; did you mean `provider`?",
@@ -239,8 +244,10 @@ func TestRecordQuery(t *testing.T) {
 		"consistency=":                    "consistency",
 		"key=" + strings.Repeat("k", 513): "key is not 1 to 512",
 	} {
-		if _, p := bindQueryAs[types.RecordQuery](raw); p == nil || p.Kind != problem.InvalidField || !strings.Contains(p.Detail, detail) {
-			t.Errorf("%s: got %+v, want %q", raw, p, detail)
+		_, p := bindQueryAs[types.RecordQuery](raw)
+		if assert.NotEqual(t, raw+": problem", p, nil) {
+			assert.Equal(t, raw+": kind", p.Kind, problem.InvalidField)
+			assert.Contains(t, raw+": detail", p.Detail, detail)
 		}
 	}
 }

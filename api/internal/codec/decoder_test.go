@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // refusal is a body that must be refused with a code, and a detail that contains some words.
@@ -19,9 +20,10 @@ type refusal struct {
 
 func (r refusal) check(t *testing.T, p *problem.Problem) {
 	t.Helper()
-	if p == nil || p.Kind != r.kind || !strings.Contains(p.Detail, r.detail) {
-		t.Fatalf("%.200q: got %+v, want %s %q", r.body, p, r.kind.Code, r.detail)
-	}
+	what := fmt.Sprintf("%.200q", r.body)
+	assert.MustNotEqual(t, what+": problem", p, nil)
+	assert.Equal(t, what+": kind", p.Kind, r.kind)
+	assert.Contains(t, what+": detail", p.Detail, r.detail)
 }
 
 // notJSON are refused wherever a body is read.

@@ -37,8 +37,13 @@ func checkAccepted(t *testing.T, body []byte, scope, key string) {
 		t.Fatalf("accepted what encoding/json refuses: %q", body)
 	}
 	for s, limit := range map[*string]int{&scope: fsm.MaxScopeBytes, &key: fsm.MaxKeyBytes} {
-		if len(*s) > limit || !utf8.ValidString(*s) || strings.ContainsFunc(*s, unicode.IsControl) {
-			t.Fatalf("accepted the name %q", *s)
+		switch {
+		case len(*s) > limit:
+			t.Fatalf("accepted the name %q of %d bytes, want at most %d", *s, len(*s), limit)
+		case !utf8.ValidString(*s):
+			t.Fatalf("accepted the name %q, which is not UTF-8", *s)
+		case strings.ContainsFunc(*s, unicode.IsControl):
+			t.Fatalf("accepted the name %q, which has a control character", *s)
 		}
 	}
 }
@@ -74,8 +79,14 @@ func FuzzDecodeComplete(f *testing.F) {
 		}
 		checkAccepted(t, body, c.Scope, c.Key)
 		for _, stored := range [][]byte{c.Body, c.Headers} {
-			if stored != nil && (!bytes.Contains(body, stored) || !json.Valid(stored)) {
-				t.Fatalf("%q of %q is not verbatim, or not JSON", stored, body)
+			if stored == nil {
+				continue
+			}
+			if !bytes.Contains(body, stored) {
+				t.Fatalf("%q of %q is not verbatim", stored, body)
+			}
+			if !json.Valid(stored) {
+				t.Fatalf("%q of %q is not JSON", stored, body)
 			}
 		}
 	})
