@@ -1,10 +1,13 @@
 package limiter
 
 import (
+	"fmt"
 	"runtime"
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var testStart = time.Date(2026, 11, 20, 12, 0, 0, 0, time.UTC)
@@ -60,9 +63,11 @@ func TestBucket(t *testing.T) {
 		for i, s := range c.steps {
 			now = now.Add(s.after)
 			q, ok := b.Take("k", c.rate, s.tokens, now)
-			if near := (q.Wait - s.wait).Abs() <= 2; ok != s.ok || q.Left != s.left || !near {
-				t.Errorf("%s, step %d (%s): %v, %d left, wait %s; want %v, %d, %s",
-					name, i, s.because, ok, q.Left, q.Wait, s.ok, s.left, s.wait)
+			what := fmt.Sprintf("%s, step %d (%s)", name, i, s.because)
+			assert.Equal(t, what+": taken", ok, s.ok)
+			assert.Equal(t, what+": Left", q.Left, s.left)
+			if (q.Wait - s.wait).Abs() > 2 {
+				t.Errorf("%s: Wait = %s, want %s within 2ns", what, q.Wait, s.wait)
 			}
 		}
 	}
@@ -88,15 +93,17 @@ func TestBucketFollowsItsRate(t *testing.T) {
 	b := NewBuckets[string]("p", 2)
 	b.Take("k", 1, 2, testStart)
 	q, ok := b.Take("k", 10, 1, testStart.Add(time.Second))
-	if !ok || q.Left != 0 || q.Allowed[0] != `"p";q=20;w=2` {
-		t.Errorf("a raised rate: %v, %+v", ok, q)
+	if assert.Equal(t, "a raised rate: taken", ok, true) {
+		assert.Equal(t, "a raised rate: Left", q.Left, 0)
+		assert.Equal(t, "a raised rate: policy", q.Allowed[0], `"p";q=20;w=2`)
 	}
 	if q, ok = b.Take("k", 10, 1, testStart.Add(2*time.Second)); !ok || q.Left != 9 {
 		t.Errorf("a second later: %v, %+v", ok, q)
 	}
-	if q, ok = b.Take("k", 1, 1, testStart.Add(2*time.Second)); !ok || q.Left != 1 || q.Allowed[0] != `"p";q=2;w=2` {
-		t.Errorf("a lowered rate: %v, %+v", ok, q)
-	}
+	q, ok = b.Take("k", 1, 1, testStart.Add(2*time.Second))
+	assert.MustEqual(t, "a lowered rate: taken", ok, true)
+	assert.Equal(t, "a lowered rate: Left", q.Left, 1)
+	assert.Equal(t, "a lowered rate: policy", q.Allowed[0], `"p";q=2;w=2`)
 }
 
 // TestBucketsAreBounded: of more keys than fit, those used least recently are forgotten. A key that keeps trying is not.
