@@ -18,6 +18,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 const timeout = 15 * time.Second
@@ -88,9 +89,9 @@ func TestOutcomesOfAnAttempt(t *testing.T) {
 			respondOnce(t, h, c.response)
 			began := time.Now()
 			_, isConnected, err := send(t, h)
-			if !errors.Is(err, c.want) || isConnected != c.isConnected || time.Since(began) != c.takes {
-				t.Errorf("%s: got %v after %v, connected %t; want %+v", name, err, time.Since(began), isConnected, c)
-			}
+			assert.ErrorIs(t, name, err, c.want)
+			assert.Equal(t, name+": connected", isConnected, c.isConnected)
+			assert.Equal(t, name+": duration", time.Since(began), c.takes)
 		})
 	}
 }
@@ -105,9 +106,9 @@ func TestResponseIsPassedOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		body, _ := io.ReadAll(resp.Body)
-		if resp.StatusCode != 429 || resp.Header.Get("Retry-After") != "7" || string(body) != "slow" {
-			t.Errorf("the response is %+v with %q", resp, body)
-		}
+		assert.Equal(t, "status", resp.StatusCode, 429)
+		assert.Equal(t, "Retry-After", resp.Header.Get("Retry-After"), "7")
+		assert.Equal(t, "body", string(body), "slow")
 	})
 }
 
@@ -118,9 +119,10 @@ func TestMissingListenerIsARefusedConnection(t *testing.T) {
 		wantMissing := func(after time.Duration) {
 			t.Helper()
 			began := time.Now()
-			if _, isConnected, err := send(t, h); !errors.Is(err, ErrMissing) || isConnected || time.Since(began) != after {
-				t.Errorf("got %v after %v, connected %t; want ErrMissing after %v", err, time.Since(began), isConnected, after)
-			}
+			_, isConnected, err := send(t, h)
+			assert.ErrorIs(t, "send", err, ErrMissing)
+			assert.Equal(t, "connected", isConnected, false)
+			assert.Equal(t, "duration", time.Since(began), after)
 		}
 		wantMissing(0)
 		h.Arrive(destination, nil)
