@@ -61,6 +61,7 @@ func makeExamples(t *testing.T) (made []apidoc.Example) {
 
 	n.Failure = slices.Repeat([]error{cluster.ErrStorageFull}, 100)
 	send(claimExample("storage_full", 507, "The disks are full", third))
+	s.ShortenLeaderWait()
 	n.Failure = slices.Repeat([]error{cluster.ErrOutcomeUnknown}, 100)
 	send(claimExample("outcome_unknown", 503, "The lock may have been granted", `{"scope":"orders","key":"order-3003","owner":"worker-7"}`))
 	n.Failure = nil

@@ -97,6 +97,7 @@ func TestClusterPageWithoutAMajority(t *testing.T) {
 	s.Config.Now = func() time.Time { return time.UnixMilli(n.NowMs) }
 	b := apitest.SignedIn(t, s, fakenode.AdminToken)
 	n.Follow(nil)
+	s.ShortenLeaderWait()
 	for _, headers := range [][]string{nil, {"Syllecta-Poll: main"}} {
 		w := b.Send("GET", clusterPage, nil, headers...)
 		b.Want(w, 200, "Unavailable: 2 of 3 nodes are unreachable.", "No accepted data is lost.", "Restart n2", "ssh 10.0.0.13 sudo systemctl restart syllecta", "<b>No</b>, start the others")

@@ -310,6 +310,7 @@ func TestPagesWithoutALeader(t *testing.T) {
 	p := apitest.NewPair(t, api.FollowersRedirect)
 	admin, tenant := apitest.SignedIn(t, p.FollowerAPI, fakenode.AdminToken), apitest.SignedIn(t, p.FollowerAPI, p.Key)
 	p.Follower.Follow(nil)
+	p.FollowerAPI.ShortenLeaderWait()
 	admin.Want(admin.Send("GET", "/backoffice/t/demo", nil), 503, "No leader", `href="/backoffice/cluster"`, `hx-trigger="every 2s"`)
 	w := tenant.Send("GET", "/backoffice/t/demo", nil)
 	tenant.Want(w, 503, "No leader")

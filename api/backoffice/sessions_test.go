@@ -78,6 +78,7 @@ func TestSigningOutWithoutALeader(t *testing.T) {
 	p := apitest.PairAtLevel5(t)
 	b := apitest.SignedIn(t, p.FollowerAPI, p.Key)
 	p.Follower.Follow(nil)
+	p.FollowerAPI.ShortenLeaderWait()
 	if b.Want(b.Send("POST", "/backoffice/sign-out", nil), 503, "in this browser only"); b.Cookie != "" {
 		t.Error("the browser keeps its cookie")
 	}
@@ -317,6 +318,7 @@ func TestSigningInWithoutALeader(t *testing.T) {
 	b := apitest.ByLink(t, p.FollowerAPI, linkOf(t, p.LeaderAPI, apitest.OwnLinks, apitest.AsTenant(p.Key), ""))
 	cookies := []string{b.Cookie}
 	p.Follower.Follow(nil)
+	p.FollowerAPI.ShortenLeaderWait()
 	for range 2 {
 		b.Want(b.Send("POST", "/backoffice/sign-in", url.Values{"key": {fakenode.AdminToken}}), 303)
 		cookies = append(cookies, b.Cookie)

@@ -41,6 +41,7 @@ func TestSaveSnapshot(t *testing.T) {
 	n.Failure = []error{cluster.ErrUnavailable}
 	apitest.WantProblem(t, apitest.Call(t, s, "GET", "/v1/admin/snapshot", "", apitest.AsAdmin), problem.NoLeader)
 	n.Follow(nil)
+	s.ShortenLeaderWait()
 	apitest.WantProblem(t, apitest.Call(t, s, "GET", "/v1/admin/snapshot", "", apitest.AsAdmin), problem.NoLeader)
 }
 

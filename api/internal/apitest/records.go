@@ -8,7 +8,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apikey"
@@ -136,12 +135,9 @@ func LockWords(results []recordapi.LockResult) string {
 	return strings.Join(words, " ")
 }
 
-// LockPair returns a leader and a follower that both wait up to a minute for the cluster to have a leader. It also returns a
-// LockSession on the follower.
+// LockPair returns a leader and a follower, and a LockSession on the follower.
 func LockPair(t *testing.T) (*Pair, *recordapi.LockSession) {
 	p := NewPair(t, api.FollowersRedirect)
-	p.LeaderAPI.Config.LeaderWait = time.Minute
-	p.FollowerAPI.Config.LeaderWait = time.Minute
 	return p, LockSession(t, p.FollowerAPI, p.Key)
 }
 

@@ -51,6 +51,12 @@ func (s *Server) Attach(n Node) {
 	s.Pipeline.Attach(n)
 }
 
+// ShortenLeaderWait makes later requests give up soon if no leader responds. It is for a test that waits for that timeout.
+// On a busy machine, the short wait may end before a request's second attempt.
+func (s *Server) ShortenLeaderWait() {
+	s.Config.LeaderWait = 100 * time.Millisecond
+}
+
 // Routes returns the routes that are not internal.
 func (s *Server) Routes() []pipeline.RouteInfo {
 	return slices.DeleteFunc(s.Pipeline.Routes(), func(rt pipeline.RouteInfo) bool { return rt.Internal })
@@ -65,12 +71,14 @@ func (s *Server) Facts() (f cluster.APIFacts) {
 
 // NewServer returns a server that is attached to n, unless n is nil. If n is a *fakenode.Node, the server uses that node's
 // clock. If the function `change` is not nil, NewServer first calls it to edit the configuration.
+//
+// A request waits for a leader for so long that a busy machine does not end the wait. See [Server.ShortenLeaderWait].
 func NewServer(t testing.TB, n Node, change func(*api.Config)) *Server {
 	t.Helper()
 	reg := prometheus.NewRegistry()
 	cfg := api.Config{
 		Logger: slog.New(slog.DiscardHandler), Metrics: reg, AdminToken: fakenode.AdminToken,
-		LeaderWait: 100 * time.Millisecond, Version: "test", Listeners: new(listeners.Hub),
+		LeaderWait: time.Minute, Version: "test", Listeners: new(listeners.Hub),
 	}
 	if change != nil {
 		change(&cfg)

@@ -115,12 +115,14 @@ func TestWebhookWhoseAnswerWasLost(t *testing.T) {
 	p.Leader.Failure = []error{cluster.ErrOutcomeUnknown}
 	apitest.WantBody(t, p.Post(t, apitest.StripeRoute, body), 200, apitest.CachedReceipt)
 	p.HangUp(100, false)
+	p.FollowerAPI.ShortenLeaderWait()
 	apitest.WantWebhookProblem(t, p.Post(t, apitest.StripeRoute, body), problem.OutcomeUnknown, "outcome unknown")
 }
 
 func TestWebhookWithoutALeader(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewWebhookPair(t, api.FollowersRedirect)
+	p.FollowerAPI.ShortenLeaderWait()
 	p.Follower.Follow(nil)
 	apitest.WantWebhookProblem(t, p.Post(t, apitest.StripeRoute, "{}"), problem.NoLeader, "no leader")
 	p.Follower.Follow(&p.Peer)
@@ -130,6 +132,7 @@ func TestWebhookWithoutALeader(t *testing.T) {
 		t.Error("nothing was forwarded")
 	}
 	s := apitest.NewServer(t, nil, nil)
+	s.ShortenLeaderWait()
 	apitest.WantWebhookProblem(t, apitest.Call(t, s, "POST", apitest.StripeRoute, "{}"), problem.NoLeader, "no leader")
 }
 

@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apitest"
@@ -236,7 +235,6 @@ func TestRequestsWithoutABodyThatAreNoEvents(t *testing.T) {
 func TestEventWithoutABodyIsStoredOnceIfTheLeadersResponseIsLost(t *testing.T) {
 	t.Parallel()
 	p := pairWithGeneric(t, fsm.Source{}, `{"token":{"query":"k"}}`, "token")
-	p.FollowerAPI.Config.LeaderWait = time.Minute // a busy machine needs time for the second attempt
 	p.LoseNextResponse(t)
 	apitest.WantBody(t, apitest.Call(t, p.FollowerAPI, "POST", genericRoute+"?k=token", ""), http.StatusOK, apitest.AcceptedReceipt)
 	if events := apitest.EventsOf(p.Leader); len(events) != 1 {

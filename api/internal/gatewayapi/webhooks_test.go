@@ -364,7 +364,7 @@ func TestWebhookBatch(t *testing.T) {
 // TestLargeWebhookBatch has more events than an entry takes.
 func TestLargeWebhookBatch(t *testing.T) {
 	t.Parallel()
-	g := apitest.NewGateway(t, func(c *api.Config) { c.LeaderWait = api.DefaultLeaderWait })
+	g := apitest.NewGateway(t, nil)
 	g.AddSource(t, fsm.Source{Provider: "adyen"}, gatewayapi.AdyenKey)
 	var items []string
 	for i := range 600 {

@@ -72,6 +72,7 @@ func TestFollowerAsksForAnUnknownKey(t *testing.T) {
 		t.Error("the leader was asked for a key that cannot be one")
 	}
 	behind.Failure = fakenode.Unavailable
+	s.ShortenLeaderWait()
 	apitest.WantProblem(t, apitest.Call(t, s, "GET", query, "", apitest.AsTenant(key)), problem.NoLeader)
 	behind.Failure, behind.Asked = nil, 1
 	apitest.WantProblem(t, apitest.Call(t, s, "GET", query, "", apitest.AsTenant(key)), problem.InvalidAPIKey)

@@ -167,10 +167,12 @@ func TestServeTLS(t *testing.T) {
 func TestHandshakeIsBounded(t *testing.T) {
 	t.Parallel()
 	certificate, roots := testCertificate(t)
-	v := apitest.Serve(t, apitest.NewServer(t, nil, func(c *api.Config) {
+	s := apitest.NewServer(t, nil, func(c *api.Config) {
 		withTLS(certificate)(c)
 		c.MaxConnections = 1
-	}))
+	})
+	s.ShortenLeaderWait()
+	v := apitest.Serve(t, s)
 	silent, err := net.Dial("tcp", v.Addr)
 	if err != nil {
 		t.Fatal(err)
@@ -219,6 +221,9 @@ func TestForwardByTLS(t *testing.T) {
 		follower := apitest.NewServer(t, p.Follower, func(cfg *api.Config) {
 			cfg.Followers, cfg.ForwardRoots = api.FollowersForward, c.roots
 		})
+		if c.want == 503 {
+			follower.ShortenLeaderWait()
+		}
 		peer := p.Peer
 		peer.HTTPURL = c.url
 		p.Follower.Follow(&peer)

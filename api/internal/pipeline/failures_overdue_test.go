@@ -58,7 +58,6 @@ func TestOverdueWritesAreCounted(t *testing.T) {
 func TestClientThatLeavesWhileTheLeaderIsUnreachableIsCounted(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
-	p.FollowerAPI.Config.LeaderWait = time.Minute
 	p.Peer.HTTPURL = closedURL(t)
 	p.Follower.Follow(&p.Peer)
 	ctx, cancel := context.WithCancel(t.Context())

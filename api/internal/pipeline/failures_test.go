@@ -81,6 +81,7 @@ func TestFailingLockCommandsAreCounted(t *testing.T) {
 	s := apitest.NewServer(t, n, nil)
 	session := apitest.LockSession(t, s, key)
 	n.Follow(nil)
+	s.ShortenLeaderWait()
 	for range 3 {
 		session.Apply([]recordapi.LockOp{apitest.LockOp(recordapi.LockAcquire, "k")}, make([]recordapi.LockResult, 1))
 	}
@@ -149,6 +150,7 @@ func TestStrangerAtALimitCausesNoFailures(t *testing.T) {
 func TestWebhookThatSpoilsItsTicketDoesNotCount(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewWebhookPair(t, api.FollowersForward)
+	p.FollowerAPI.ShortenLeaderWait()
 	for range 3 {
 		// The ticket covers this header, but the follower drops it as hop-by-hop.
 		w := apitest.Call(t, p.FollowerAPI, "POST", stripePath, someEventBody, "Idempotency-Key: k", "Connection: Idempotency-Key")
@@ -161,6 +163,7 @@ func TestWebhookThatSpoilsItsTicketDoesNotCount(t *testing.T) {
 func TestFormerLeaderDoesNotCountForwardedRequests(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
+	p.FollowerAPI.ShortenLeaderWait()
 	p.Leader.Follow(nil)
 	for range 3 {
 		apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", someClaim, apitest.AsTenant(p.Key))
@@ -172,6 +175,7 @@ func TestFormerLeaderDoesNotCountForwardedRequests(t *testing.T) {
 func TestUnreachableLeaderIsCountedAndLogged(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewWebhookPair(t, api.FollowersForward)
+	p.FollowerAPI.ShortenLeaderWait()
 	log := new(bytes.Buffer)
 	p.FollowerAPI.Config.Logger = slog.New(slog.NewTextHandler(log, nil))
 	p.Peer.HTTPURL = closedURL(t)

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -128,6 +129,7 @@ func TestNoLeader(t *testing.T) {
 	for _, mode := range []api.FollowerMode{api.FollowersRedirect, api.FollowersForward} {
 		n, key := fakenode.New(t, "n1")
 		s := apitest.NewServer(t, n, func(c *api.Config) { c.Followers = mode })
+		s.ShortenLeaderWait()
 		for name, leader := range map[string]*cluster.Peer{
 			"nobody":          nil,
 			"this node":       {ID: "n1", HTTPURL: "http://n1", TicketKey: n.Ticket},
@@ -168,6 +170,7 @@ func TestNodeThatJustTookOver(t *testing.T) {
 func TestNotAttached(t *testing.T) {
 	t.Parallel()
 	s := apitest.NewServer(t, nil, nil)
+	s.ShortenLeaderWait()
 	w := apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"k"}`)
 	if w.Header().Get("Retry-After") != "1" {
 		t.Errorf("headers %v", w.Header())
@@ -246,6 +249,7 @@ func TestRequestIDIsHonouredOnlyFromNodes(t *testing.T) {
 func TestForwardToNobody(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
+	p.FollowerAPI.ShortenLeaderWait()
 	p.Peer.HTTPURL = closedURL(t)
 	for _, method := range []string{"POST", "PUT"} {
 		apitest.WantProblem(t, apitest.Call(t, p.FollowerAPI, method, "/v1/record", apitest.RecordBody(method), apitest.AsTenant(p.Key)), problem.NoLeader)
@@ -254,8 +258,7 @@ func TestForwardToNobody(t *testing.T) {
 
 func TestForwardedClaimSurvivesALostAnswer(t *testing.T) {
 	t.Parallel()
-	// On a busy machine, the first attempt alone can use up the short wait of the other tests.
-	p := apitest.NewPair(t, api.FollowersForward, func(c *api.Config) { c.LeaderWait = api.DefaultLeaderWait })
+	p := apitest.NewPair(t, api.FollowersForward)
 	p.HangUp(1, true)
 	w := apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", `{"scope":"s","key":"k"}`, apitest.AsTenant(p.Key))
 	if w.Code != 200 || !strings.Contains(w.Body.String(), `"locked":true`) {
@@ -269,12 +272,14 @@ func TestForwardedClaimSurvivesALostAnswer(t *testing.T) {
 func TestForwardedRequestInDoubt(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
+	p.FollowerAPI.Config.LeaderWait = api.DefaultLeaderWait // must run out, but only after a second attempt
 	p.HangUp(100, true)
 	auth, body := apitest.AsTenant(p.Key), `{"scope":"s","key":"k"}`
 	apitest.WantProblem(t, apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", body, auth), problem.OutcomeUnknown)
 	if got := len(p.Leader.Proposed()); got < 2 {
 		t.Errorf("%d proposals", got)
 	}
+	p.FollowerAPI.ShortenLeaderWait()
 	for _, method := range []string{"PUT", "DELETE"} {
 		apitest.WantProblem(t, apitest.Call(t, p.FollowerAPI, method, "/v1/record", apitest.RecordBody(method), auth), problem.OutcomeUnknown)
 	}
@@ -295,7 +300,7 @@ func TestForwardedRefusals(t *testing.T) {
 		{"doubt, then busy", func(p *apitest.Pair) {
 			// The leader itself sends a doubtful claim again.
 			u := cluster.ErrOutcomeUnknown
-			p.Leader.Failure = []error{u, u, u, cluster.ErrBusy, cluster.ErrBusy}
+			p.Leader.Failure = append([]error{u, u, u}, slices.Repeat([]error{cluster.ErrBusy}, 100)...)
 		}, problem.OutcomeUnknown},
 		{"full", func(p *apitest.Pair) { p.Leader.Failure = []error{cluster.ErrStorageFull} }, problem.StorageFull},
 		{"limit", func(p *apitest.Pair) {
@@ -310,6 +315,9 @@ func TestForwardedRefusals(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			p := apitest.NewPair(t, api.FollowersForward)
+			if tt.want == problem.NoLeader || tt.want == problem.OutcomeUnknown { // the follower tries until its wait ends
+				p.FollowerAPI.ShortenLeaderWait()
+			}
 			tt.prepare(p)
 			w := apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", body, apitest.AsTenant(p.Key))
 			if w.Header().Get("Retry-After") == "" {

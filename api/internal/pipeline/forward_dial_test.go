@@ -39,6 +39,9 @@ func TestForwardingToTheRaftHost(t *testing.T) {
 			cfg.Followers = api.FollowersForward
 			cfg.ForwardRoots = func() *x509.CertPool { return roots }
 		})
+		if c.want == http.StatusServiceUnavailable {
+			follower.ShortenLeaderWait()
+		}
 		if w := apitest.Call(t, follower, "POST", "/v1/record", someClaim, apitest.AsTenant(p.Key)); w.Code != c.want {
 			t.Errorf("%s: got %d %s, want %d", c.name, w.Code, w.Body, c.want)
 		}

@@ -46,7 +46,7 @@ func TestDefaultForwardingFallsBack(t *testing.T) {
 	p.Peer.HTTPURL = "https://" + apitest.Serve(t, apitest.NewServer(t, p.Leader, withTLS(certificate))).Addr
 	trusted := x509.NewCertPool()
 	s, log := defaultForwarder(t, p.Follower, func(c *api.Config) {
-		c.ForwardRoots, c.LeaderWait = func() *x509.CertPool { return trusted }, time.Hour // no election is awaited
+		c.ForwardRoots = func() *x509.CertPool { return trusted }
 	})
 	for range 3 {
 		w := apitest.Call(t, s, "POST", "/v1/record", someClaim, apitest.AsTenant(p.Key))
@@ -74,6 +74,7 @@ func TestUnreachableLeader(t *testing.T) {
 		p := apitest.NewPair(t, api.FollowersForward)
 		p.Peer.HTTPURL = closedURL(t)
 		s, _ := defaultForwarder(t, p.Follower, func(c *api.Config) { c.Followers = mode })
+		s.ShortenLeaderWait()
 		if w := apitest.Call(t, s, "POST", "/v1/record", someClaim, apitest.AsTenant(p.Key)); w.Code != want {
 			t.Errorf("followers %q: %d %s", mode, w.Code, w.Body)
 		}
@@ -98,7 +99,7 @@ func TestDefaultForwardingWaitsForAnElection(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
 	n := &electing{Node: p.Follower}
-	s, log := defaultForwarder(t, n, func(c *api.Config) { c.LeaderWait = time.Minute })
+	s, log := defaultForwarder(t, n, func(*api.Config) {})
 	n.dead = &cluster.Peer{ID: "n3", HTTPURL: closedURL(t), TicketKey: p.Peer.TicketKey}
 	if w := apitest.Call(t, s, "POST", "/v1/record", someClaim, apitest.AsTenant(p.Key)); w.Code != http.StatusOK {
 		t.Errorf("claim during an election: got %d %s, want 200", w.Code, w.Body)

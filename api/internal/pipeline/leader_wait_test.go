@@ -18,7 +18,6 @@ import (
 func waitingPair(t *testing.T, mode api.FollowerMode) *apitest.Pair {
 	t.Helper()
 	p := apitest.NewPair(t, mode)
-	p.FollowerAPI.Config.LeaderWait = time.Minute
 	p.Follower.Follow(nil)
 	return p
 }
@@ -55,7 +54,7 @@ func TestRequestsWaitForALeader(t *testing.T) {
 func TestRequestWaitsForItsNode(t *testing.T) {
 	t.Parallel()
 	n, key := fakenode.New(t, "n1")
-	s := apitest.NewServer(t, nil, func(c *api.Config) { c.LeaderWait = time.Minute })
+	s := apitest.NewServer(t, nil, nil)
 	answered := make(chan int)
 	go func() {
 		answered <- apitest.Call(t, s, "GET", "/v1/record?scope=s&key=k", "", apitest.AsTenant(key)).Code
@@ -101,7 +100,7 @@ func TestHungLeaderIsGivenUp(t *testing.T) {
 func TestRequestOutlivesTwoLeaders(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
-	p.FollowerAPI.Config.LeaderWait = 400 * time.Millisecond
+	p.FollowerAPI.Config.LeaderWait = time.Second // each attempt outlasts it, but the pause between two must not
 	attempts := 0
 	p.BeforeAnswer = func(_ http.ResponseWriter, r *http.Request) bool {
 		if attempts++; attempts > 2 {

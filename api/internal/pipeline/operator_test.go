@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apitest"
@@ -72,7 +71,7 @@ func TestOperatorAtAFollower(t *testing.T) {
 	defer front.Close()
 	n, _ := fakenode.New(t, "n2")
 	n.Follow(&cluster.Peer{ID: "n1", HTTPURL: front.URL, TicketKey: leader.Ticket})
-	s := apitest.NewServer(t, n, func(c *api.Config) { withOperator(c); c.LeaderWait = time.Minute })
+	s := apitest.NewServer(t, n, withOperator)
 	if w := apitest.Call(t, s, "GET", "/v1/admin/warnings", "", asOperator); w.Code != 200 || leader.Asked == 0 {
 		t.Errorf("the leader has not answered: %d %s", w.Code, w.Body)
 	}

@@ -68,6 +68,7 @@ func TestLinksAtAForwardingFollower(t *testing.T) {
 func TestForwardingFollowerNeverRedirectsARestore(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
+	p.FollowerAPI.ShortenLeaderWait()
 	p.Peer.HTTPURL = closedURL(t)
 	apitest.WantProblem(t, apitest.Call(t, p.FollowerAPI, "POST", "/v1/admin/snapshot", "backup", apitest.AsAdmin), problem.NoLeader)
 }

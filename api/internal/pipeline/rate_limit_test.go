@@ -240,6 +240,7 @@ func TestForwardingIsNotAFailedAuth(t *testing.T) {
 	}
 	// Tickets under a key of the leader's earlier life: whoever asked has done nothing wrong.
 	p.Peer.TicketKey = []byte("old")
+	p.FollowerAPI.ShortenLeaderWait()
 	for range failedAuthBurst + 5 {
 		apitest.WantProblem(t, apitest.From(t, p.FollowerAPI, "192.0.2.1:1", "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(p.Key)), problem.NoLeader)
 	}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apitest"
@@ -46,7 +45,6 @@ func TestResultWithATokenSurvivesALostResponse(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
 	apitest.HoldLock(p.Leader)
-	p.FollowerAPI.Config.LeaderWait = time.Minute // a busy machine needs time for the second attempt
 	p.LoseNextResponse(t)
 	w := apitest.Call(t, p.FollowerAPI, "PUT", "/v1/record", apitest.HeldResult, apitest.AsTenant(p.Key))
 	if got := len(p.Leader.Proposed()); w.Code != 200 || got != 2 {
@@ -74,6 +72,7 @@ func TestRepeatedWebhookStaysInDoubt(t *testing.T) {
 	t.Parallel()
 	for _, header := range []string{"Idempotency-Key", "X-Idempotency-Key"} {
 		p := apitest.NewWebhookPair(t, api.FollowersForward)
+		p.FollowerAPI.Config.LeaderWait = api.DefaultLeaderWait // must run out, but only after a second attempt
 		p.LoseNextResponse(t)
 		p.Leader.Failure = append([]error{nil}, slices.Repeat([]error{cluster.ErrBusy}, 100)...)
 		w := p.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "x"), header+": k")

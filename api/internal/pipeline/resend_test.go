@@ -6,9 +6,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
-	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/backoffice"
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
@@ -58,7 +56,7 @@ func TestWhichRequestsAreSentAgain(t *testing.T) {
 	otherGet, other := row{sentAsRead, safe}, row{sentOnce, problem.CheckFirst}
 	synctest.Test(t, func(t *testing.T) {
 		n, key := fakenode.New(t, "n1")
-		s := apitest.NewServer(t, n, func(c *api.Config) { c.LeaderWait = time.Minute })
+		s := apitest.NewServer(t, n, nil)
 		// Only a request with a body gets credentials. The others are refused before their handlers.
 		check := func(rt pipeline.RouteInfo, suffix, body string) {
 			name := rt.Method + " " + rt.Path + suffix

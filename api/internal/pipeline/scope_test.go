@@ -245,6 +245,7 @@ func TestExpiredKeysOnAFollower(t *testing.T) {
 		t.Errorf("a good key: %d, asked %d times", w.Code, n.Asked)
 	}
 	n.Failure = fakenode.Unavailable
+	s.ShortenLeaderWait()
 	apitest.WantProblem(t, apitest.Call(t, s, "GET", query, "", apitest.AsTenant(expired)), problem.NoLeader)
 }
 

@@ -72,7 +72,9 @@ func TestTicketAfterARestart(t *testing.T) {
 	apitest.WantProblem(t, apitest.Call(t, restarted, "POST", location, body), problem.NotLeader)
 
 	behind.Failure, behind.ColdClock = fakenode.Unavailable, true
-	apitest.WantProblem(t, apitest.Call(t, apitest.NewServer(t, behind, nil), "POST", location, body), problem.NoLeader)
+	restarted = apitest.NewServer(t, behind, nil)
+	restarted.ShortenLeaderWait()
+	apitest.WantProblem(t, apitest.Call(t, restarted, "POST", location, body), problem.NoLeader)
 
 	restarted = apitest.NewServer(t, behind, nil)
 	restarted.Pipeline.RestartTickets()

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apitest"
@@ -126,7 +125,6 @@ func TestRepeatedBatchStaysInDoubt(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
 	apitest.HoldLock(p.Leader)
-	p.FollowerAPI.Config.LeaderWait = time.Minute // a busy machine needs time for the second attempt
 	p.LoseNextResponse(t)
 	results, codes := apitest.SendBatch(t, p.FollowerAPI, p.Key, `{"renew":{`+apitest.HeldName+`}}`, `{"save":`+apitest.HeldResult+`}`, apitest.NewClaim(0))
 	assert.Equal(t, "codes", codes, "outcome_unknown ok ok")

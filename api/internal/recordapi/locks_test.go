@@ -103,6 +103,7 @@ func TestLocksWithoutALeader(t *testing.T) {
 	t.Parallel()
 	n, key := fakenode.New(t, "n1")
 	s := apitest.NewServer(t, n, nil)
+	s.ShortenLeaderWait()
 	l := apitest.LockSession(t, s, key)
 	for action, want := range map[recordapi.LockAction]string{recordapi.LockAcquire: "outcome_unknown", recordapi.LockRead: "no_leader"} {
 		n.Failure = append([]error{cluster.ErrOutcomeUnknown}, fakenode.Unavailable...)

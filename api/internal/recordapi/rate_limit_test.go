@@ -301,6 +301,7 @@ func TestForwardedClaimInDoubtIsNotRefused(t *testing.T) {
 	apitest.CheckStatus(t, "claim whose response was lost",
 		apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", apitest.ClaimOf(2), apitest.AsTenant(p.Key)), 200)
 	p.HangUp(1, false)
+	p.FollowerAPI.ShortenLeaderWait()
 	apitest.WantProblem(t, apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", apitest.ClaimOf(3), apitest.AsTenant(p.Key)), problem.OutcomeUnknown)
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/syllecta/syllecta/api"
@@ -291,6 +292,7 @@ func TestNodeErrors(t *testing.T) {
 	t.Parallel()
 	n, key := fakenode.New(t, "n1")
 	s := apitest.NewServer(t, n, nil)
+	s.ShortenLeaderWait()
 	calls := []struct{ method, target, body string }{
 		{"PUT", "/v1/record", apitest.RecordBody("PUT")},
 		{"POST", "/v1/record", `{"scope":"s","key":"k"}`},
@@ -313,29 +315,33 @@ func TestNodeErrors(t *testing.T) {
 
 func TestDoubtfulClaimIsRepeated(t *testing.T) {
 	t.Parallel()
-	n, key := fakenode.New(t, "n1")
-	s := apitest.NewServer(t, n, nil)
-	post := func(failures ...error) (answer string, claims []fsm.Claim) {
-		n.Failure, n.Calls = failures, nil
-		w := apitest.Call(t, s, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"%d"}`, n.Index), apitest.AsTenant(key))
-		for _, c := range n.Proposed() {
-			claims = append(claims, c.Command.(fsm.Claim))
+	// The last request must be repeated before its short wait ends, which only a fake clock guarantees.
+	synctest.Test(t, func(t *testing.T) {
+		n, key := fakenode.New(t, "n1")
+		s := apitest.NewServer(t, n, nil)
+		post := func(failures ...error) (answer string, claims []fsm.Claim) {
+			n.Failure, n.Calls = failures, nil
+			w := apitest.Call(t, s, "POST", "/v1/record", fmt.Sprintf(`{"scope":"s","key":"%d"}`, n.Index), apitest.AsTenant(key))
+			for _, c := range n.Proposed() {
+				claims = append(claims, c.Command.(fsm.Claim))
+			}
+			return w.Body.String(), claims
 		}
-		return w.Body.String(), claims
-	}
-	answer, claims := post(cluster.ErrOutcomeUnknown)
-	assert.Contains(t, "response after one unknown outcome", answer, `"locked":true`)
-	if len(claims) != 2 || claims[0] != claims[1] {
-		t.Errorf("proposed claims = %+v, want the same claim twice", claims)
-	}
-	answer, claims = post(cluster.ErrOutcomeUnknown, cluster.ErrBusy)
-	assert.Contains(t, "response after an unknown outcome and a full queue", answer, problem.OutcomeUnknown.Code)
-	assert.Equal(t, "attempts after an unknown outcome and a full queue", len(claims), 2)
-	unknown := cluster.ErrOutcomeUnknown
-	answer, claims = post(slices.Repeat([]error{unknown}, 100)...)
-	if !strings.Contains(answer, problem.OutcomeUnknown.Code) || len(claims) < 2 {
-		t.Errorf("%s after %d tries", answer, len(claims))
-	}
+		answer, claims := post(cluster.ErrOutcomeUnknown)
+		assert.Contains(t, "response after one unknown outcome", answer, `"locked":true`)
+		if len(claims) != 2 || claims[0] != claims[1] {
+			t.Errorf("proposed claims = %+v, want the same claim twice", claims)
+		}
+		answer, claims = post(cluster.ErrOutcomeUnknown, cluster.ErrBusy)
+		assert.Contains(t, "response after an unknown outcome and a full queue", answer, problem.OutcomeUnknown.Code)
+		assert.Equal(t, "attempts after an unknown outcome and a full queue", len(claims), 2)
+		s.ShortenLeaderWait()
+		unknown := cluster.ErrOutcomeUnknown
+		answer, claims = post(slices.Repeat([]error{unknown}, 100)...)
+		if !strings.Contains(answer, problem.OutcomeUnknown.Code) || len(claims) < 2 {
+			t.Errorf("%s after %d tries", answer, len(claims))
+		}
+	})
 }
 
 // TestDoubtfulResultIsRepeated: unless that could do more than once would have done. What the repetition is refused tells

@@ -3,7 +3,6 @@ package recordapi_test
 import (
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apitest"
@@ -18,7 +17,7 @@ func TestWhichLockOperationsAreSentAgain(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		n, key := fakenode.New(t, "n1")
-		l := apitest.LockSession(t, apitest.NewServer(t, n, func(c *api.Config) { c.LeaderWait = time.Minute }), key)
+		l := apitest.LockSession(t, apitest.NewServer(t, n, nil), key)
 		for _, c := range []struct {
 			actions []api.LockAction
 			want    pipeline.Resend

@@ -44,6 +44,7 @@ func TestTenants(t *testing.T) {
 		t.Error("the tenants were shown without asking whether this is current")
 	}
 	n.Failure = fakenode.Unavailable
+	s.ShortenLeaderWait()
 	apitest.WantProblem(t, apitest.Call(t, s, "GET", path, "", apitest.AsAdmin), problem.NoLeader)
 }
 

@@ -263,6 +263,7 @@ func TestControlReadsAreCurrent(t *testing.T) {
 			auth = apitest.AsTenant(key)
 		}
 		n.Failure = fakenode.Unavailable
+		s.ShortenLeaderWait()
 		apitest.WantProblem(t, apitest.Call(t, s, "GET", target, "", auth), problem.NoLeader)
 		n.Failure, n.Asked = nil, 1
 		if w := apitest.Call(t, s, "GET", target, "", auth); w.Code != 200 || n.Asked != 2 {
