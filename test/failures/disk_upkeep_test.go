@@ -83,6 +83,12 @@ func TestDeletionWaitsOnADiskThatOthersHaveFilled(t *testing.T) {
 		emptyDisk(n)
 	}
 	testcluster.Eventually(t, "the deletion ends", func() bool { x := progress(); return x.Status == "done" && x.Records >= 5 && x.Waiting == "" })
+	// A deletion measures the leader's disk for each step, but an erasure relies on the last periodic measurement.
+	for _, n := range c.Nodes {
+		testcluster.Eventually(t, n.Name+" has measured its free space", func() bool {
+			return n.Metric("syllecta_disk_free_bytes") > n.Metric("syllecta_disk_free_floor_bytes")
+		})
+	}
 	mustSucceed(c, t, harness.AdminToken, erase)
 	c.WaitConverged()
 }
