@@ -86,7 +86,8 @@ func TestWhichChangesEndAPause(t *testing.T) {
 			}).URL, func(s *fsm.Source) { s.RetryDelaysMs = make([]int64, 9) })
 			_, url := newReceiver(t)
 			other := o.source("other", url, nil)
-			w := start(t, o, nil)
+			// The breaker must stay open during the test, but not for as long as the Retry-After.
+			w := start(t, o, func(w *Worker) { w.cooldown = firstPausePart * 5 * time.Minute })
 			o.waitAttempts(o.accept(s, "evt_1"), breakerFailures)
 			id := o.accept(s, "evt_2")
 			for i, change := range c.changes {
