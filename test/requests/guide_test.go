@@ -40,7 +40,7 @@ const (
 func TestGuide(t *testing.T) {
 	t.Parallel()
 	testcluster.Need(t, "curl")
-	c := harness.NewCluster(t, 3)
+	c := harness.NewSteadyCluster(t, 3)
 	for _, n := range c.Nodes {
 		paying := c.NewTenant("paying-"+n.Name, 0)
 		limited := c.NewTenant("limited-"+n.Name, 1)

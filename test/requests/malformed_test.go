@@ -84,7 +84,7 @@ func TestMalformed(t *testing.T) {
 }
 
 func newFixture(t *testing.T) *fixture {
-	c := harness.NewCluster(t, 3, "--failed-auth-per-second=1000") // the table has more wrong keys than the default takes at once
+	c := harness.NewSteadyCluster(t, 3, "--failed-auth-per-second=1000") // the table has more wrong keys than the default takes at once
 	tenant, limited := c.NewTenant("fixture", 0), c.NewTenant("limited", 1)
 	f := &fixture{c: c, keys: map[string]string{"": tenant.Key, asAdmin: harness.AdminToken, asLimited: limited.Key}}
 

@@ -20,7 +20,7 @@ import (
 // a redirect's ticket might open. With --followers=forward nobody sees a redirect.
 func TestRedirect(t *testing.T) {
 	t.Parallel()
-	c := harness.NewCluster(t, 3, "--kek-file="+harness.WriteKEK(t))
+	c := harness.NewSteadyCluster(t, 3, "--kek-file="+harness.WriteKEK(t))
 	owner, other := c.NewTenant("owner", 0), c.NewTenant("other", 0)
 	t.Run("curl", func(t *testing.T) {
 		testcluster.Long(t)
@@ -216,7 +216,7 @@ func testAdminVerbs(t *testing.T, c *harness.Cluster) {
 func TestForward(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
-	c := harness.NewCluster(t, 3, "--followers=forward", "--kek-file="+harness.WriteKEK(t))
+	c := harness.NewSteadyCluster(t, 3, "--followers=forward", "--kek-file="+harness.WriteKEK(t))
 	key := c.NewTenant("forward", 0).Key
 	for _, n := range c.Nodes {
 		testForwarding(t, harness.NewClient(n.URL(), key), n.Name)

@@ -98,7 +98,10 @@ func StartProcess(cmd *exec.Cmd, logFile string, within func(start func() error)
 	if _, err := cmd.StdinPipe(); err != nil {
 		return nil, err
 	}
-	cmd.SysProcAttr = dieWithParent()
+	if cmd.SysProcAttr == nil {
+		cmd.SysProcAttr = new(syscall.SysProcAttr)
+	}
+	dieWithParent(cmd.SysProcAttr)
 	start := cmd.Start
 	if within != nil {
 		start = func() error { return within(cmd.Start) }

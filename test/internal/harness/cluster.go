@@ -33,6 +33,19 @@ func NewCluster(t testing.TB, count int, args ...string) *Cluster {
 	return c
 }
 
+// NewSteadyCluster is like NewCluster, for a test that an unplanned election would fail. Each node is a session leader
+// (setsid), so Linux's autogroup scheduling gives it a share of the processors. Otherwise, the threads of other tests can
+// starve a leader for longer than the default election timeout.
+func NewSteadyCluster(t testing.TB, count int, args ...string) *Cluster {
+	t.Helper()
+	c := PlanCluster(t, count, args...)
+	for _, n := range c.Nodes {
+		n.ownSession = true
+	}
+	c.RestartAll()
+	return c
+}
+
 // PlanCluster decides names, ports and arguments, and starts nothing.
 func PlanCluster(t testing.TB, count int, args ...string) *Cluster {
 	t.Helper()

@@ -57,8 +57,9 @@ type Node struct {
 	// If Output is set, the node's processes print to it instead of Log. The test must then copy the text to Log.
 	Output *os.File
 
-	secure  bool   // its API speaks TLS
-	program string // replaces Binary after SetClock
+	secure     bool   // its API speaks TLS
+	program    string // replaces Binary after SetClock
+	ownSession bool   // see NewSteadyCluster
 
 	Within  func(start func() error) error // if set, it starts the node's processes on a virtual host or disk
 	Process *testcluster.Process
@@ -106,6 +107,7 @@ func (n *Node) Start() {
 		cmd = exec.Command("sh", append([]string{"-c", script, "sh"}, cmd.Args...)...)
 	}
 	cmd.Env = append(os.Environ(), n.Env...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: n.ownSession}
 	logFile := n.Log
 	if n.Output != nil {
 		logFile = ""
