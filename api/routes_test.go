@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -29,9 +30,9 @@ func TestEveryRoute(t *testing.T) {
 			t.Errorf("%s has no role", name)
 		}
 		filters := rt.Path == "/v1/warnings" // it leaves out what the key may not read
-		if known := rt.Scope&fsm.AllScopes == rt.Scope && rt.Scope != 0; known != (rt.Role == pipeline.RoleTenant && !filters) {
-			t.Errorf("%s asks for the scope %q as %s", name, rt.Scope, rt.Role)
-		}
+		hasKnownScope := rt.Scope&fsm.AllScopes == rt.Scope && rt.Scope != 0
+		needsScope := rt.Role == pipeline.RoleTenant && !filters
+		assert.Equal(t, fmt.Sprintf("%s as %s: %q is a known scope", name, rt.Role, rt.Scope), hasKnownScope, needsScope)
 		takesBody := rt.Method == "POST" || rt.Method == "PUT" || rt.Method == "PATCH"
 		if takesBody && !rt.Stream {
 			assert.Greater(t, name+": body limit", rt.Limit, 0)

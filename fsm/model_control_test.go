@@ -326,6 +326,12 @@ func (tr *trial) compareUsage() error {
 
 // compareAudit wants as many entries as the model has counted, and the latest to be about the command just applied.
 func (tr *trial) compareAudit(cmd Command) error {
+	type header struct {
+		Seq, Index uint64
+		AtMs       int64
+		By         Actor
+	}
+
 	entries, total := tr.m.AuditLog(uint64(tr.audits), 2)
 	if total != uint64(tr.model.control.audits) || len(entries) > 1 {
 		return fmt.Errorf("the audit log has %d entries, want %d", total, tr.model.control.audits)
@@ -336,8 +342,13 @@ func (tr *trial) compareAudit(cmd Command) error {
 			by = c.By
 		}
 		tr.audits++
-		if e.Seq != uint64(tr.audits) || e.Index != tr.index || e.AtMs != tr.model.wall() || e.By != by || len(e.Changes) == 0 {
-			return fmt.Errorf("entry %d of the audit log, at index %d, is %+v", tr.audits, tr.index, e)
+		got := header{Seq: e.Seq, Index: e.Index, AtMs: e.AtMs, By: e.By}
+		want := header{Seq: uint64(tr.audits), Index: tr.index, AtMs: tr.model.wall(), By: by}
+		if got != want {
+			return fmt.Errorf("the header of the latest audit entry is\n%+v, want\n%+v", got, want)
+		}
+		if len(e.Changes) == 0 {
+			return fmt.Errorf("entry %d of the audit log has no changes: %+v", e.Seq, e)
 		}
 		if want := chainHash(tr.lastHash, appendAuditEntry(nil, &e)); e.Hash != want {
 			return fmt.Errorf("entry %d of the audit log does not follow from the one before", e.Seq)

@@ -1,6 +1,7 @@
 package recordapi_test
 
 import (
+	"fmt"
 	"testing"
 	"testing/synctest"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestWhichLockOperationsAreSentAgain: a batch of the lock listener is sent again only if each of its operations may be.
@@ -43,9 +45,9 @@ func TestWhichLockOperationsAreSentAgain(t *testing.T) {
 				n.Failure = []error{failure, nil}
 				l.Apply(ops, make([]api.LockResult, len(ops)))
 				again := len(n.Failure) == 0
-				if again != (c.want == pipeline.ResendSame) || l.Conn().Doubtful() != (again && failure == cluster.ErrOutcomeUnknown) {
-					t.Errorf("%v after %q: sent again: %t, doubtful: %t", c.actions, failure, again, l.Conn().Doubtful())
-				}
+				name := fmt.Sprintf("%v after %q", c.actions, failure)
+				assert.Equal(t, name+": sent again", again, c.want == pipeline.ResendSame)
+				assert.Equal(t, name+": doubtful", l.Conn().Doubtful(), again && failure == cluster.ErrOutcomeUnknown)
 			}
 		}
 	})
