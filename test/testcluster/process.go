@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -102,6 +103,7 @@ func StartProcess(cmd *exec.Cmd, logFile string, within func(start func() error)
 		cmd.SysProcAttr = new(syscall.SysProcAttr)
 	}
 	dieWithParent(cmd.SysProcAttr)
+	catchIgnoredHangups()
 	start := cmd.Start
 	if within != nil {
 		start = func() error { return within(cmd.Start) }
@@ -115,6 +117,14 @@ func StartProcess(cmd *exec.Cmd, logFile string, within func(start func() error)
 		_ = cmd.Wait() // ExitCode reports how the process ended
 	}()
 	return p, nil
+}
+
+// catchIgnoredHangups lets tests send SIGHUP to their processes even if they run under nohup. A child inherits an ignored
+// signal, but gets the default action for a caught one. This process survives the signal either way.
+func catchIgnoredHangups() {
+	if signal.Ignored(syscall.SIGHUP) {
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 }
 
 // PID is the id of the process.
