@@ -51,7 +51,8 @@ func TestSite(t *testing.T) {
 
 	for former, current := range map[string]string{
 		"PROXY.html":                      "idempotency/proxy.html",
-		"PROXY.html#metrics":              "idempotency/proxy.html#metrics",
+		"PROXY.html#cors":                 "idempotency/proxy.html#cors",
+		"PROXY.html#metrics":              "reference/idempotency.html#metrics-of-the-proxy",
 		"WEBHOOKS.html#sign-afresh":       "webhooks/receiving.html#re-signing",
 		"UPGRADING.html#from-080":         "tasks/upgrade-older.html#from-080",
 		"OPERATIONS.html":                 "CONTENTS.html",
