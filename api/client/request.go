@@ -447,7 +447,7 @@ func (c *Client) attempt(ctx context.Context, r *request, at *int) (*response, e
 			return nil, err
 		}
 		if r.avoid != nil && sameServer(to.url, r.avoid) {
-			return nil, fmt.Errorf("redirected to %s, which is not responding", to.url.Host)
+			return nil, errRedirectedToSilent
 		}
 	}
 	return nil, &Error{Problem: types.Problem{

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"strings"
 	"sync"
 	"testing"
@@ -57,6 +58,7 @@ func behindGateway(t *testing.T, name string, play func(*gateway)) {
 }
 
 func (g *gateway) RoundTrip(r *http.Request) (*http.Response, error) {
+	httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{})
 	body, _ := io.ReadAll(r.Body)
 	var resp *http.Response
 	var err error

@@ -6,6 +6,7 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"sync"
 	"sync/atomic"
@@ -51,6 +52,9 @@ type probe struct {
 // errMoved says that a claim waits at a silent node, and that another server has responded. The claim must be sent to that server.
 var errMoved = errors.New("the claim must wait on another server")
 
+// errRedirectedToSilent ends a hedged request that a follower has redirected to the silent node.
+var errRedirectedToSilent = errors.New("redirected to the node that is not responding")
+
 // hedge is the state that one attempt shares with the goroutine that asks the other servers. That goroutine writes the atomic
 // fields. The other fields never change.
 type hedge struct {
@@ -61,6 +65,8 @@ type hedge struct {
 
 	askedOthers atomic.Bool
 	served      atomic.Pointer[outcome] // the response of another server, if one has served the request
+	// sentCopy says that the cluster may execute a hedged request: one has got a connection, and has not been rejected so far.
+	sentCopy atomic.Bool
 }
 
 // sendOrAskOthers is like the method `send`, but also asks the other servers if the node stays silent. If another server
@@ -98,6 +104,9 @@ func (c *Client) sendOrAskOthers(ctx context.Context, r *request, to target, at 
 	}
 
 	cancel() // cancel first, so that no hedged request begins after askedOthers is read
+	if h.sentCopy.Load() {
+		r.markRepeated() // even if the slow node has responded after all
+	}
 	if e, failed := errors.AsType[*Error](err); failed && h.askedOthers.Load() {
 		// Mark the request as sent more than once. The error describes only one of the copies, and another copy may have
 		// reached the cluster.
@@ -126,7 +135,7 @@ func (c *Client) runHedge(ctx context.Context, h *hedge, cancel context.CancelFu
 		c.silence.host.Store(new(h.node.Host))
 		c.skipServer(h.server)
 		h.askedOthers.Store(true)
-		if o := c.askOthers(ctx, h.request, h.node, h.server); o != nil {
+		if o := c.askOthers(ctx, h); o != nil {
 			h.served.Store(o)
 			cancel()
 		}
@@ -173,24 +182,33 @@ type outcome struct {
 	server int
 }
 
-// askOthers sends r to one server after the other, until one gives a definite response. If r is a claim that waits for a
-// lock, askOthers sends it without the wait. It returns nil if the time runs out. For a waiting claim, it also returns nil
-// if the silent node has responded to another request meanwhile.
-func (c *Client) askOthers(ctx context.Context, r request, silent *url.URL, server int) *outcome {
+// askOthers sends the request to one server after the other, until one gives a definite response. If it is a claim that
+// waits for a lock, askOthers sends it without the wait. It returns nil if the time runs out. For a waiting claim, it also
+// returns nil if the silent node has responded to another request meanwhile.
+func (c *Client) askOthers(ctx context.Context, h *hedge) *outcome {
+	r := h.request
 	waits := r.wait > 0
-	r.avoid = silent
+	r.avoid = h.node
 	if waits {
 		_ = r.setWait(0) // cannot fail, because the same fields were encoded before
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.attemptTime()+r.uploadTime())
 	defer cancel()
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{
+		GotConn: func(httptrace.GotConnInfo) { h.sentCopy.Store(true) },
+	})
 
+	server := h.server
 	limit := patience
 	for {
-		server = c.serverAfter(server, silent)
+		server = c.serverAfter(server, h.node)
 		o := &outcome{server: server}
 		asking, cancel := context.WithTimeout(ctx, limit+r.quietTime())
+		sentEarlierCopy := h.sentCopy.Load()
 		o.resp, o.err = c.attempt(asking, &r, &o.server)
+		if o.wasRejected() {
+			h.sentCopy.Store(sentEarlierCopy)
+		}
 		if asking.Err() != nil {
 			limit *= 2
 		}
@@ -202,7 +220,7 @@ func (c *Client) askOthers(ctx context.Context, r request, silent *url.URL, serv
 		if !sleep(ctx, askAgain) {
 			return nil
 		}
-		if waits && !c.silence.knows(silent.Host) {
+		if waits && !c.silence.knows(h.node.Host) {
 			return nil
 		}
 	}
@@ -225,6 +243,14 @@ func (o *outcome) isDefinite() bool {
 	}
 	e, refused := errors.AsType[*Error](o.err)
 	return refused && e.Status >= http.StatusBadRequest && !e.transient()
+}
+
+// wasRejected reports whether a response proves that the cluster will not execute this copy of the request.
+func (o *outcome) wasRejected() bool {
+	if e, failed := errors.AsType[*Error](o.err); failed {
+		return e.Status != 0 && !e.mayHaveArrived()
+	}
+	return o.err == errRedirectedToSilent
 }
 
 // awaitSilence probes the node at which a claim waits, until that node fails to respond to a probe. It returns false if the

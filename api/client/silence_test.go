@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // election plays three nodes. a leads and freezes, and the others redirect to it until c is elected.
@@ -42,6 +43,7 @@ func threeNodes(t *testing.T, nodes http.RoundTripper) *Client {
 }
 
 func (e *election) RoundTrip(r *http.Request) (*http.Response, error) {
+	httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{})
 	body, _ := io.ReadAll(r.Body)
 	var in types.Claim
 	json.Unmarshal(body, &in)
@@ -258,6 +260,61 @@ func TestAnyClaimThatMayHaveArrivedIsWithdrawn(t *testing.T) {
 				t.Errorf("claim %d of %d has arrived, and the client did not look for its lock: %v", nodes.reaches, nodes.claims.Load(), err)
 			}
 			time.Sleep(time.Minute) // for the hedges of the last request
+		})
+	}
+}
+
+// Followers only redirect the other copies of the claim, so a withdrawal would burden the slow leader for nothing.
+func TestRedirectedHedgeIsNotWithdrawn(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		nodes := freezing(time.Hour, 0)
+		nodes.takes = 1550 * time.Millisecond
+		c := nodes.client(t)
+		claim := assert.MustGet(c.Claim(t.Context(), "s", "k"))
+		assert.Greater(t, "requests to followers", nodes.atFollowers.Load(), 0)
+		assert.Must(t, claim.Lock.Release(t.Context()))
+
+		released := time.Now()
+		assert.Must(t, c.Flush(t.Context()))
+		assert.Equal(t, "duration of Flush", time.Since(released), 0)
+	})
+}
+
+func TestHedgeIsWithdrawnUnlessEveryCopyWasRejected(t *testing.T) {
+	t.Parallel()
+	const busy = `{"title":"busy","code":"busy"}`
+	for name, c := range map[string]struct {
+		firstRejection string // the later copies get busy
+		wantReads      int32
+	}{
+		"busy":             {busy, 0},
+		"no leader":        {`{"title":"no leader","code":"no_leader"}`, 0},
+		"outcome unknown":  {`{"title":"lost","code":"outcome_unknown"}`, 2},
+		"a gateway's page": {"unavailable", 2},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var claims, reads atomic.Int32
+			shared := script(func(r *http.Request, _ []byte) (int, string) {
+				httptrace.ContextClientTrace(r.Context()).GotConn(httptrace.GotConnInfo{})
+				if r.Method == http.MethodGet {
+					reads.Add(1)
+					return 200, `{"state":"absent"}`
+				}
+				switch claims.Add(1) {
+				case 1:
+					time.Sleep(1550 * time.Millisecond)
+					return 200, `{"retryAfterMs":1500}`
+				case 2:
+					return 503, c.firstRejection
+				default:
+					return 503, busy
+				}
+			}).client(t)
+			assert.MustGet(shared.Claim(t.Context(), "s", "k"))
+			assert.Must(t, shared.Flush(t.Context()))
+			assert.Greater(t, name+": copies of the claim", claims.Load(), 2)
+			assert.Equal(t, name+": reads", reads.Load(), c.wantReads)
 		})
 	}
 }

@@ -1,12 +1,17 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
@@ -66,6 +71,141 @@ func TestDelayedClaimIsWithdrawnAfterAMismatch(t *testing.T) {
 		delayed()
 		assert.MustEqual(g, "state after the delayed claim", g.record().State, "locked")
 		g.flushesTo("absent")
+	})
+}
+
+// delayHedge makes the first request on a route so slow that the client sends a second copy. The first copy is served, and the
+// second one reaches the cluster only when the test calls arrive.
+func (g *gateway) delayHedge(slowRoute string) (arrive func()) {
+	var copies atomic.Int32
+	delayed := make(chan func(), 1)
+	g.fault = func(route, _ string, forward func()) (int, string) {
+		if route != slowRoute {
+			time.Sleep(10 * time.Millisecond) // so that other operations queue for a batch
+			return 0, ""
+		}
+		switch copies.Add(1) {
+		case 1:
+			time.Sleep(1500 * time.Millisecond)
+		case 2:
+			delayed <- forward
+			time.Sleep(time.Second)
+			return http.StatusGatewayTimeout, ""
+		}
+		return 0, ""
+	}
+	return func() {
+		assert.MustEqual(g, "delayed copies", len(delayed), 1)
+		(<-delayed)()
+		assert.MustEqual(g, "state after the delayed copy", g.record().State, "locked")
+	}
+}
+
+func TestHedgedClaimIsWithdrawnAfterARelease(t *testing.T) {
+	t.Parallel()
+	behindGateway(t, "at most once", func(g *gateway) {
+		arrive := g.delayHedge(claimRoute)
+		claim := assert.MustGet(g.c.Claim(g.Context(), "s", "k", client.AtMostOnce()))
+		assert.Must(g, claim.Lock.Release(g.Context()))
+
+		time.Sleep(time.Second)
+		arrive()
+		g.flushesTo("absent")
+	})
+}
+
+func TestHedgedClaimIsWithdrawnAfterItMetAHolder(t *testing.T) {
+	t.Parallel()
+	atMostOnce := []client.ClaimOption{client.AtMostOnce()}
+	for name, c := range map[string]struct {
+		route   string
+		options []client.ClaimOption
+		timeout time.Duration
+		wantErr error
+	}{
+		"alone":                            {claimRoute, nil, time.Minute, nil},
+		"alone, at most once":              {claimRoute, atMostOnce, time.Minute, nil},
+		"alone, caller left":               {claimRoute, nil, time.Second / 2, context.DeadlineExceeded},
+		"batch":                            {batchRoute, nil, time.Minute, nil},
+		"batch, at most once":              {batchRoute, atMostOnce, time.Minute, nil},
+		"batch, at most once, caller left": {batchRoute, atMostOnce, time.Second / 2, context.DeadlineExceeded},
+	} {
+		behindGateway(t, name, func(g *gateway) {
+			holder := assert.MustGet(g.direct.Claim(g.Context(), "s", "k", c.options...))
+			arrive := g.delayHedge(c.route)
+			if c.route == batchRoute {
+				g.batchNextClaim()
+			}
+			ctx, cancel := context.WithTimeout(g.Context(), c.timeout)
+			defer cancel()
+			claim, err := g.c.Claim(ctx, "s", "k", c.options...)
+			assert.ErrorIs(g, "Claim", err, c.wantErr)
+			assert.MustEqual(g, "the second caller's lock", claim.Lock, nil)
+
+			time.Sleep(2 * time.Second)
+			assert.Must(g, holder.Lock.Release(g.Context()))
+			arrive()
+			g.flushesTo("absent")
+		})
+	}
+}
+
+const batchRoute = "POST /v1/batch"
+
+// batchNextClaim replaces the client with one that batches, and that has one claim in flight and another in its queue.
+func (g *gateway) batchNextClaim() {
+	g.next = claimBatches{g.next}
+	g.c = assert.MustGet(client.New(client.WithServers("http://gateway.invalid"), client.WithAPIKey("k"),
+		client.WithHTTPClient(&http.Client{Transport: g}), client.WithBatching()))
+	for _, key := range []string{"in flight", "queued"} {
+		go func() {
+			_, err := g.c.Claim(g.Context(), "s", key)
+			assert.NoError(g, "Claim of "+key, err)
+		}()
+		synctest.Wait()
+	}
+}
+
+// claimBatches adds batches of claims to the server of clienttest, which has only the single routes.
+type claimBatches struct{ single http.RoundTripper }
+
+func (b claimBatches) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.Method+" "+r.URL.Path != batchRoute {
+		return b.single.RoundTrip(r)
+	}
+	var batch struct {
+		Operations []struct{ Claim json.RawMessage }
+	}
+	if err := json.NewDecoder(r.Body).Decode(&batch); err != nil {
+		return nil, err
+	}
+	var results []json.RawMessage
+	for _, operation := range batch.Operations {
+		claim := httptest.NewRequest(http.MethodPost, "/v1/record", bytes.NewReader(operation.Claim))
+		resp := assert.MustGet(b.single.RoundTrip(claim))
+		results = append(results, assert.MustGet(io.ReadAll(resp.Body)))
+	}
+	body := assert.MustGet(json.Marshal(map[string]any{"results": results}))
+	return &http.Response{StatusCode: http.StatusOK, Request: r, Body: io.NopCloser(bytes.NewReader(body))}, nil
+}
+
+func TestHedgedClaimKeepsALockThatIsInUse(t *testing.T) {
+	t.Parallel()
+	behindGateway(t, "its own", func(g *gateway) {
+		arrive := g.delayHedge(claimRoute)
+		claim := assert.MustGet(g.c.Claim(g.Context(), "s", "k"))
+		arrive()
+		g.flushesTo("locked")
+		assert.Must(g, claim.Lock.Renew(g.Context()))
+	})
+	behindGateway(t, "the next caller's", func(g *gateway) {
+		arrive := g.delayHedge(claimRoute)
+		claim := assert.MustGet(g.c.Claim(g.Context(), "s", "k"))
+		assert.Must(g, claim.Lock.Release(g.Context()))
+		next := assert.MustGet(g.c.Claim(g.Context(), "s", "k"))
+		arrive()
+		g.flushesTo("locked")
+		assert.Must(g, next.Lock.Renew(g.Context()))
 	})
 }
 
