@@ -75,9 +75,13 @@ func (b *tab) text() string {
 	return text
 }
 
+// open loads a page, and waits for its autofocus. Chromium may apply that after the page has loaded, and writes to the console
+// if a click has moved the focus first.
 func (b *tab) open(url string) {
 	b.t.Helper()
 	b.do("opening "+url, chromedp.Navigate(url))
+	const wantsFocus = `[...document.querySelectorAll('[autofocus]')].some(e => e.checkVisibility())`
+	b.await(`document.activeElement !== document.body || !` + wantsFocus)
 }
 
 // see waits until the page shows a text.
