@@ -154,6 +154,8 @@ func (w *withdrawal) claimAgain(ctx context.Context) (_ progress, granted bool) 
 	case found.Owner != w.claim.Owner:
 		return w.lookAgain(), false
 	default:
+		// A claim and its takeover have one owner but different fingerprints, and either of them may have the lock.
+		w.claim.Fingerprint = cmp.Or(found.Fingerprint, w.claim.Fingerprint)
 		w.looked = false
 		w.wasFirst = found.Takeovers != nil && *found.Takeovers == 0
 	}

@@ -255,3 +255,33 @@ func TestAbandonAfterAFailedReleaseIsNotWithdrawn(t *testing.T) {
 		g.flushesTo("lapsed")
 	})
 }
+
+// A takeover has the fingerprint of the lapsed lock, so one owner can have delayed claims with two fingerprints.
+func TestDelayedClaimIsWithdrawnAfterARepeatedTakeover(t *testing.T) {
+	t.Parallel()
+	behindGateway(t, "at most once", func(g *gateway) {
+		g.crash(client.AtMostOnce())
+		time.Sleep(2 * time.Second)
+		var claims atomic.Int32
+		var delayed func()
+		g.fault = func(route, _ string, forward func()) (int, string) {
+			if route != claimRoute {
+				return 0, ""
+			}
+			switch claims.Add(1) {
+			case 1: // the first copy of the claim
+				delayed = forward
+				return http.StatusGatewayTimeout, ""
+			case 3: // the first copy of the takeover
+				return http.StatusGatewayTimeout, ""
+			}
+			return 0, ""
+		}
+		claim := assert.MustGet(g.c.Claim(g.Context(), "s", "k", client.AtMostOnce(), finds("", nil)))
+		assert.Must(g, claim.Lock.Release(g.Context()))
+
+		delayed()
+		assert.MustEqual(g, "state after the delayed claim", g.record().State, "locked")
+		g.flushesTo("absent")
+	})
+}
