@@ -150,6 +150,26 @@ func TestHedgedClaimIsWithdrawnAfterItMetAHolder(t *testing.T) {
 	}
 }
 
+func TestHedgedClaimIsWithdrawnAfterAnErrorInItsBatch(t *testing.T) {
+	t.Parallel()
+	behindGateway(t, "forbidden", func(g *gateway) {
+		arrive := g.delayHedge(batchRoute)
+		delay := g.fault
+		g.fault = func(route, body string, forward func()) (int, string) {
+			if status, response := delay(route, body, forward); status != 0 || route != batchRoute {
+				return status, response
+			}
+			return http.StatusOK, `{"results":[{"retryAfterMs":1500},{"status":403,"title":"no","code":"forbidden"}]}`
+		}
+		g.batchNextClaim()
+		_, err := g.c.Claim(g.Context(), "s", "k")
+		assert.Equal(g, "the error's code", client.CodeOf(err), "forbidden")
+
+		arrive()
+		g.flushesTo("absent")
+	})
+}
+
 const batchRoute = "POST /v1/batch"
 
 // batchNextClaim replaces the client with one that batches, and that has one claim in flight and another in its queue.
