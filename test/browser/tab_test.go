@@ -115,9 +115,16 @@ func (b *tab) watch(text string) {
 	b.see(text)
 }
 
+// awaitPaint waits until a person could see the page. Chromium has then handled autofocus, even that of a hidden element.
+func (b *tab) awaitPaint() {
+	b.t.Helper()
+	b.await(`performance.getEntriesByType('paint').length > 0`)
+}
+
 // click moves the mouse to the first link or button that begins with a text and is not covered, and clicks.
 func (b *tab) click(text string) {
 	b.t.Helper()
+	b.awaitPaint()
 	find := fmt.Sprintf(`(() => {
 		if (document.readyState === 'complete') for (const e of document.querySelectorAll('a, button, summary')) {
 			if (!e.innerText?.trim().startsWith(%q) || e.disabled) continue
@@ -137,6 +144,7 @@ func (b *tab) click(text string) {
 // fill types into the field of a form.
 func (b *tab) fill(name, text string) {
 	b.t.Helper()
+	b.awaitPaint()
 	b.await(fmt.Sprintf(`document.querySelector('[name=%s]:not([type=hidden])').focus(), true`, name))
 	b.do("typing "+name, chromedp.KeyEvent(text))
 }
