@@ -170,6 +170,48 @@ func TestHedgedClaimIsWithdrawnAfterAnErrorInItsBatch(t *testing.T) {
 	})
 }
 
+// The background queue is bounded, so a second withdrawal of the same claim would take the place of another key's in an outage.
+func TestAbandonedClaimIsWithdrawnOnce(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ batching, granted bool }{
+		"alone, no response": {false, false},
+		"alone, granted":     {false, true},
+		"batch, no response": {true, false},
+		"batch, granted":     {true, true},
+	} {
+		behindGateway(t, name, func(g *gateway) {
+			if c.batching {
+				g.c = assert.MustGet(client.New(client.WithServers("http://gateway.invalid"), client.WithAPIKey("k"),
+					client.WithHTTPClient(&http.Client{Transport: g}), client.WithBatching()))
+			}
+			var claims, reads atomic.Int32
+			g.fault = func(route, _ string, _ func()) (int, string) {
+				if route == readRoute {
+					reads.Add(1)
+				}
+				if route != claimRoute {
+					return 0, ""
+				}
+				isRetry := claims.Add(1) > 1
+				if isRetry {
+					time.Sleep(600 * time.Millisecond) // the caller leaves meanwhile
+				}
+				if isRetry && c.granted {
+					return 0, ""
+				}
+				return http.StatusGatewayTimeout, ""
+			}
+			ctx, cancel := context.WithTimeout(g.Context(), 500*time.Millisecond)
+			defer cancel()
+			_, err := g.c.Claim(ctx, "s", "k", client.AtMostOnce())
+			assert.ErrorIs(g, "Claim", err, context.DeadlineExceeded)
+
+			g.flushesTo("absent")
+			assert.Equal(g, "reads of the record", reads.Load(), 2) // a withdrawal checks a free key twice
+		})
+	}
+}
+
 const batchRoute = "POST /v1/batch"
 
 // batchNextClaim replaces the client with one that batches, and that has one claim in flight and another in its queue.
