@@ -710,6 +710,33 @@ describe("a timeout", { concurrency: true }, () => {
         assert.equal(retry.headers.get("retry-after"), null)
       })
     }
+
+    test("they are not saved if the handler ends before the next timer fires, as on a busy event loop", async () => {
+      const begun = latch()
+      const proceed = latch()
+      const app = new Hono()
+      app.use(async (c, next) => {
+        await Promise.race([next(), begun])
+        c.res = c.text("too slow", 504)
+        c.header("Retry-After", "5")
+        setImmediate(proceed.open)
+      })
+      app.use(protect)
+      app.post(async (c) => {
+        begun.open()
+        await proceed
+        c.header("Location", "/payments/1")
+        return c.text("paid", 201)
+      })
+      const key = newKey()
+      const first = await send(await serveFetch(app.fetch), key)
+      assert.equal(first.status, 504)
+
+      const retry = await send(await serveLate([protect], mustNotRun), key)
+
+      assert.equal(retry.headers.get("location"), "/payments/1")
+      assert.equal(retry.headers.get("retry-after"), null)
+    })
   })
 
   // A timeout's response takes a while to close, especially behind compression. These handlers end during that time.

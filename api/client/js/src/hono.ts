@@ -3,7 +3,7 @@ import type { Syllecta } from "./client.js"
 import type { Body } from "./identity.js"
 import { Gate, isWithin, shareKeys, within, type Entry, type IdempotencyOptions } from "./middleware.js"
 import { mayBeTimeout, timeoutStatuses, type Recorder } from "./recorder.js"
-import { after } from "./time.js"
+import { afterThisTurn } from "./time.js"
 import { incomingOf, peek, record, responseOf } from "./web.js"
 
 export type { IdempotencyOptions }
@@ -90,7 +90,7 @@ function watchHeaders(c: Context, hasReturned: () => boolean): Set<string> {
     if (names.has(name)) return
     names.add(name)
     if (isWithin(c)) return
-    after(0, () => {
+    afterThisTurn(() => {
       if (c.finalized && !hasReturned()) names.delete(name)
     })
   }
