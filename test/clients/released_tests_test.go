@@ -253,10 +253,16 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 	if out, err := exec.Command("node", filepath.Join(tests, "js/build.js")).CombinedOutput(); err != nil {
 		t.Fatalf("building the release's tests: %v\n%s", err, out)
 	}
+	stillClock := filepath.Join(tests, "js/still-clock.mjs") // there it finds the same client as the tests
+	assert.Must(t, os.WriteFile(stillClock, assert.MustGet(os.ReadFile("testdata/still-clock.mjs")), 0o600))
 	tls, reporter := startTLSProxy(t), assert.MustGet(filepath.Abs("testdata/verdicts.mjs"))
 	return func() []verdict {
 		return runSuites(t, suites, func(suite string) *exec.Cmd {
-			cmd := newTenant(t).command(t, "node", "--test", "--test-force-exit", "--test-reporter="+reporter, "--test-timeout=300000", "dist/"+suite+".test.js")
+			line := []string{"node", "--test", "--test-force-exit", "--test-reporter=" + reporter, "--test-timeout=300000"}
+			if suite == "overload" {
+				line = append(line, "--import="+stillClock)
+			}
+			cmd := newTenant(t).command(t, append(line, "dist/"+suite+".test.js")...)
 			cmd.Dir, cmd.Env = filepath.Join(tests, "js"), append(cmd.Env, tls...)
 			return cmd
 		})
