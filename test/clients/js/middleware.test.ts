@@ -714,18 +714,23 @@ describe("a timeout", { concurrency: true }, () => {
     test("they are not saved if the handler ends before the next timer fires, as on a busy event loop", async () => {
       const begun = latch()
       const proceed = latch()
+      const blockLoop = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
       const app = new Hono()
       app.use(async (c, next) => {
         await Promise.race([next(), begun])
         c.res = c.text("too slow", 504)
         c.header("Retry-After", "5")
-        setImmediate(proceed.open)
+        setImmediate(() => {
+          blockLoop()
+          proceed.open()
+        })
       })
       app.use(protect)
       app.post(async (c) => {
         begun.open()
         await proceed
         c.header("Location", "/payments/1")
+        blockLoop() // this is no wait, so the handler keeps its header
         return c.text("paid", 201)
       })
       const key = newKey()

@@ -3,7 +3,7 @@ import type { Syllecta } from "./client.js"
 import type { Body } from "./identity.js"
 import { Gate, isWithin, shareKeys, within, type Entry, type IdempotencyOptions } from "./middleware.js"
 import { mayBeTimeout, timeoutStatuses, type Recorder } from "./recorder.js"
-import { afterThisTurn } from "./time.js"
+import { after, afterThisTurn, now } from "./time.js"
 import { incomingOf, peek, record, responseOf } from "./web.js"
 
 export type { IdempotencyOptions }
@@ -56,8 +56,8 @@ interface Handlers {
   running: Set<Promise<unknown>>
   /** What the handler has returned after a timeout had responded. Hono drops it. */
   late?: Response
-  /** The names of the headers that the handler has set with c.header. */
-  headerNames: Set<string>
+  /** Returns the names of the headers that the handler has set with c.header. Call it when the handler has just returned. */
+  headerNames(): string[]
 }
 
 type Handler = (c: Context, next: unknown) => unknown
@@ -80,18 +80,29 @@ function watchHandlers(c: Context): Handlers | undefined {
   return handlers
 }
 
+/** A handler that has waited for this long after c.header does not return right away. A timer of 0 ms normally fires sooner. */
+const rightAwayMs = 5
+
 /**
  * watchHeaders collects the names that the handler passes to c.header. A timeout and other middleware share the context, so only the
  * moment shows the author: once a response exists, a name counts only if the handler has just begun, or returns right away.
  */
-function watchHeaders(c: Context, hasReturned: () => boolean): Set<string> {
+function watchHeaders(c: Context, hasReturned: () => boolean): () => string[] {
   const names = new Set<string>()
+  // A busy event loop can let the handler return before the timer has removed a name. So the names in doubt also have a deadline.
+  const deadlines = new Map<string, number>()
+  const isOvertaken = () => c.finalized && !hasReturned()
   function note(name: string) {
+    deadlines.delete(name)
     if (names.has(name)) return
     names.add(name)
     if (isWithin(c)) return
+    after(0, () => {
+      if (isOvertaken()) names.delete(name)
+    })
+    const deadline = now() + rightAwayMs
     afterThisTurn(() => {
-      if (c.finalized && !hasReturned()) names.delete(name)
+      if (isOvertaken()) deadlines.set(name, deadline)
     })
   }
   const { header } = c
@@ -100,7 +111,7 @@ function watchHeaders(c: Context, hasReturned: () => boolean): Set<string> {
     if (!isErrorHandlers) note(name.toLowerCase())
     Reflect.apply(header, c, [name, ...rest])
   }
-  return names
+  return () => [...names].filter((name) => now() < (deadlines.get(name) ?? Infinity))
 }
 
 function callWatched(handler: Handler, self: unknown, args: Parameters<Handler>) {
@@ -135,7 +146,7 @@ async function recordLate(c: Context, handlers: Handlers, timeout: Response, rec
     recorder.omitBody()
     return recorder.finish()
   }
-  for (const name of handlers.headerNames) delete inherited[name]
+  for (const name of handlers.headerNames()) delete inherited[name]
   // Earlier middleware may have compressed the timeout's response by now. The recorder finds out whose encoding it is.
   delete inherited["content-encoding"]
   recorder.encodingOfTimeout = c.res.headers.get("content-encoding") ?? undefined

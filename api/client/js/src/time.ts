@@ -16,7 +16,7 @@ export function after(ms: number, action: () => void, { background = false } = {
 /** The timers of Node, Bun or Deno. Other runtimes may have none. */
 const nodeTimers = globalThis.process?.getBuiltinModule?.("node:timers")
 
-/** afterThisTurn calls action at the end of this turn of the event loop. On a busy loop, Node can run a later timer before a timer of 0 ms. */
+/** afterThisTurn calls action at the end of this turn of the event loop. Without Node's timers, it uses a timer of 0 ms. */
 export function afterThisTurn(action: () => void): void {
   if (nodeTimers) nodeTimers.setImmediate(action)
   else after(0, action)
