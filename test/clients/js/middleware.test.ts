@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { AsyncResource } from "node:async_hooks"
 import { createHash } from "node:crypto"
 import { once } from "node:events"
-import { mkdtempSync, rmSync } from "node:fs"
+import { mkdtempSync, rmSync, stat } from "node:fs"
 import { request, type RequestListener } from "node:http"
 import { createRequire } from "node:module"
 import { tmpdir } from "node:os"
@@ -711,37 +711,62 @@ describe("a timeout", { concurrency: true }, () => {
       })
     }
 
-    test("they are not saved if the handler ends before the next timer fires, as on a busy event loop", async () => {
-      const begun = latch()
-      const proceed = latch()
-      const blockLoop = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
-      const app = new Hono()
-      app.use(async (c, next) => {
-        await Promise.race([next(), begun])
-        c.res = c.text("too slow", 504)
-        c.header("Retry-After", "5")
+    const blockLoop = () => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10)
+    // Each function lets a timeout respond, blocks the event loop, and then resumes the handler.
+    const busyLoops: Record<string, (timeOut: () => void, resumeHandler: () => void) => void> = {
+      "before the next timer fires": (timeOut, resumeHandler) =>
+        stat(".", () => {
+          timeOut() // after an I/O callback, Node runs the immediates before any timer
+          setImmediate(() => {
+            blockLoop()
+            resumeHandler()
+          })
+        }),
+      "before the next immediate runs": (timeOut, resumeHandler) =>
         setImmediate(() => {
+          timeOut()
+          setTimeout(resumeHandler, 7) // a rare delay, because Node runs all due timers of one delay together
           blockLoop()
-          proceed.open()
+        }),
+    }
+
+    for (const [when, schedule] of Object.entries(busyLoops)) {
+      test(`they are not saved on a busy event loop, if the handler ends ${when}`, async () => {
+        const begun = latch()
+        const proceed = latch()
+        const app = new Hono()
+        app.use(async (c, next) => {
+          await Promise.race([next(), begun])
+          const timedOut = latch()
+          const timeOut = () => {
+            c.res = c.text("too slow", 504)
+            c.header("Retry-After", "5")
+            c.header("Cache-Control", "no-store")
+            timedOut.open()
+          }
+          schedule(timeOut, proceed.open)
+          await timedOut
         })
-      })
-      app.use(protect)
-      app.post(async (c) => {
-        begun.open()
-        await proceed
-        c.header("Location", "/payments/1")
-        blockLoop() // this is no wait, so the handler keeps its header
-        return c.text("paid", 201)
-      })
-      const key = newKey()
-      const first = await send(await serveFetch(app.fetch), key)
-      assert.equal(first.status, 504)
+        app.use(protect)
+        app.post(async (c) => {
+          begun.open()
+          await proceed
+          c.header("Location", "/payments/1")
+          c.header("Cache-Control", "private")
+          blockLoop() // slow synchronous work must not cost the handler its headers
+          return c.text("paid", 201)
+        })
+        const key = newKey()
+        const first = await send(await serveFetch(app.fetch), key)
+        assert.equal(first.status, 504)
 
-      const retry = await send(await serveLate([protect], mustNotRun), key)
+        const retry = await send(await serveLate([protect], mustNotRun), key)
 
-      assert.equal(retry.headers.get("location"), "/payments/1")
-      assert.equal(retry.headers.get("retry-after"), null)
-    })
+        assert.equal(retry.headers.get("location"), "/payments/1")
+        assert.equal(retry.headers.get("cache-control"), "private")
+        assert.equal(retry.headers.get("retry-after"), null)
+      })
+    }
   })
 
   // A timeout's response takes a while to close, especially behind compression. These handlers end during that time.
