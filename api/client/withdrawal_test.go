@@ -170,7 +170,7 @@ func TestHedgedClaimIsWithdrawnAfterAnErrorInItsBatch(t *testing.T) {
 	})
 }
 
-// The background queue is bounded, so a second withdrawal of the same claim would take the place of another key's in an outage.
+// The background queue is bounded. In an outage, duplicate withdrawals would fill it, and other keys would stay blocked.
 func TestAbandonedClaimIsWithdrawnOnce(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct{ batching, granted bool }{

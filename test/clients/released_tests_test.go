@@ -253,7 +253,7 @@ func releasedTypeScriptTests(t *testing.T, release string, waiting []string) fun
 	if out, err := exec.Command("node", filepath.Join(tests, "js/build.js")).CombinedOutput(); err != nil {
 		t.Fatalf("building the release's tests: %v\n%s", err, out)
 	}
-	stillClock := filepath.Join(tests, "js/still-clock.mjs") // there it finds the same client as the tests
+	stillClock := filepath.Join(tests, "js/still-clock.mjs") // beside the tests, so that it imports their copy of the client
 	assert.Must(t, os.WriteFile(stillClock, assert.MustGet(os.ReadFile("testdata/still-clock.mjs")), 0o600))
 	tls, reporter := startTLSProxy(t), assert.MustGet(filepath.Abs("testdata/verdicts.mjs"))
 	return func() []verdict {

@@ -80,7 +80,7 @@ function watchHandlers(c: Context): Handlers | undefined {
   return handlers
 }
 
-/** A handler that has waited for this long after c.header does not return right away. A timer of 0 ms normally fires sooner. */
+/** How long a handler may wait between c.header and its return. This only matters if the event loop is too busy to run a timer first. */
 const rightAwayMs = 5
 
 /**
@@ -89,7 +89,7 @@ const rightAwayMs = 5
  */
 function watchHeaders(c: Context, hasReturned: () => boolean): () => string[] {
   const names = new Set<string>()
-  // A busy event loop can let the handler return before the timer has removed a name. So the names in doubt also have a deadline.
+  // On a busy event loop, the handler can return before the timer below has removed a name. So that name also gets a deadline.
   const deadlines = new Map<string, number>()
   const isOvertaken = () => c.finalized && !hasReturned()
   function note(name: string) {

@@ -13,7 +13,7 @@ export function after(ms: number, action: () => void, { background = false } = {
   return () => clearTimeout(timer)
 }
 
-/** The timers of Node, Bun or Deno. Other runtimes may have none. */
+/** Node's own timers, because the global ones may be a test's fakes. Some runtimes lack them. */
 const nodeTimers = globalThis.process?.getBuiltinModule?.("node:timers")
 
 /** afterThisTurn calls action at the end of this turn of the event loop. Without Node's timers, it uses a timer of 0 ms. */
