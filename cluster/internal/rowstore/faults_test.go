@@ -172,7 +172,7 @@ func TestSlowDiskIsNotFatal(t *testing.T) {
 func TestOnlyTicksCountAgainstTheDeadline(t *testing.T) {
 	t.Parallel()
 	var hung error
-	w := watch{deadline: time.Nanosecond, hung: func(err error) { hung = err }, armed: true}
+	w := watch{deadline: time.Nanosecond, fail: func(err error) { hung = err }, armed: true}
 	w.begin("read")
 	time.Sleep(time.Millisecond)
 	w.deadline = 0 // so that the test has the only timer

@@ -344,7 +344,9 @@ func (r *round) flushDeletions() {
 // excise removes a range of keys from all tables. It writes no table: the rest of a table becomes a virtual table in the
 // same file. The caller holds DB.writing.
 func (r *round) excise(from, to []byte) {
-	err := r.pebble.Excise(r.life, pebble.KeyRange{Start: from, End: to})
+	// Pebble (2.1.7) drops a part of the table if a read is cancelled, as it does if a read fails; see watchedFile.ReadAt.
+	// Views and checkpoints keep reading after Close, so only a failure of the store may cancel the cut.
+	err := r.pebble.Excise(r.health, pebble.KeyRange{Start: from, End: to})
 	mustLive(r.life)
 	r.must("remove a key range", err)
 	r.reshaped = true

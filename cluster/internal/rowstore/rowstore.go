@@ -123,7 +123,7 @@ func Open(dir string, o Options) (*DB, error) {
 	d.health, d.stop = context.WithCancelCause(context.Background())
 	d.life, d.end = context.WithCancelCause(d.health)
 	d.watch.deadline = o.Deadline
-	d.watch.hung = d.fail
+	d.watch.fail = d.fail
 	var err error
 	if d.inventory, err = newInventory(watchedFS{o.FS, &d.watch}, dir); err != nil {
 		return nil, fmt.Errorf("open the store of results and events in %s: %w", dir, err)

@@ -16,10 +16,10 @@ const deadlineSlices = 10
 // watch reports file operations that exceed the deadline. The report may be late by a tenth of the deadline.
 //
 // mu guards the fields below it, and the field `what` of each call. Each call is either running or in the list `free`. The
-// function `hung` is called without mu.
+// function `fail` is called without mu.
 type watch struct {
 	deadline time.Duration // 0 means no limit
-	hung     func(error)
+	fail     func(error)   // makes the store fail
 
 	mu    sync.Mutex
 	calls []*call // all calls, running or free
@@ -83,6 +83,6 @@ func (w *watch) tick() {
 	}
 	w.mu.Unlock()
 	if hung != "" {
-		w.hung(fmt.Errorf("it did not %s within %s: the disk is not responding", hung, w.deadline))
+		w.fail(fmt.Errorf("it did not %s within %s: the disk is not responding", hung, w.deadline))
 	}
 }

@@ -1,14 +1,17 @@
 package rowstore
 
 import (
+	"errors"
+	"fmt"
+	"io"
 	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// watchedFS is a file system that reports operations which exceed Options.Deadline. The deadline applies separately to each
-// read and to each operation on a path. Making a checkpoint or reading a row takes many such operations, and has no overall
-// deadline. Writes are not watched here, but by the type `files`.
+// watchedFS is a file system that reports failed reads of tables, and operations which exceed Options.Deadline. The deadline
+// applies separately to each read and to each operation on a path. Making a checkpoint or reading a row takes many such
+// operations, and has no overall deadline. Writes are not watched here, but by the type `files`.
 type watchedFS struct {
 	vfs.FS
 	watch *watch
@@ -21,7 +24,7 @@ func (w watchedFS) Open(name string, options ...vfs.OpenOption) (vfs.File, error
 	if err != nil {
 		return nil, err
 	}
-	return &watchedFile{opened, w.watch}, nil
+	return &watchedFile{opened, name, w.watch}, nil
 }
 
 // OpenDir implements vfs.FS.
@@ -60,6 +63,7 @@ func (w watchedFS) Unwrap() vfs.FS { return w.FS }
 // watchedFile is a file that Pebble reads.
 type watchedFile struct {
 	vfs.File
+	path  string
 	watch *watch
 }
 
@@ -69,10 +73,23 @@ func (f *watchedFile) Read(p []byte) (int, error) {
 	return f.File.Read(p)
 }
 
-// ReadAt implements vfs.File.
+// ReadAt implements vfs.File. A failed read makes the store fail before Pebble sees the error.
+//
+// That works around a defect of Pebble (2.1.7). When it cuts a table, determineLeftTableBounds and determineRightTableBounds
+// in its excise.go seek the nearest key on each side, and ignore the iterator's error. After a failed read, Pebble therefore
+// takes that side for empty, drops it, and reports success. Rows are then lost, and deleted rows come back. A wrong checksum
+// needs no such care, because Pebble reports it to the listener DataCorruption in time.
+//
+// Pebble calls ReadAt only for tables, and only within their known size. So even io.EOF is a fault.
 func (f *watchedFile) ReadAt(p []byte, at int64) (int, error) {
 	defer f.watch.begin("read a file").end()
-	return f.File.ReadAt(p, at)
+	n, err := f.File.ReadAt(p, at)
+	if errors.Is(err, io.EOF) {
+		f.watch.fail(fmt.Errorf("%s is damaged: the file ends too early: %w", f.path, err))
+	} else if err != nil {
+		f.watch.fail(fmt.Errorf("read a table: %w", err))
+	}
+	return n, err
 }
 
 // Prefetch implements vfs.File.
