@@ -15,16 +15,11 @@ import (
 	"github.com/syllecta/syllecta/cluster/internal/snapstore"
 	"github.com/syllecta/syllecta/cluster/logstore"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/diskspace"
 )
 
 // diskSpace returns the free and the total bytes of the file system that holds dir.
-func diskSpace(dir string) (free, total int64, err error) {
-	var s unix.Statfs_t
-	if err := unix.Statfs(dir, &s); err != nil {
-		return 0, 0, fmt.Errorf("free space of %s: %w", dir, err)
-	}
-	return int64(s.Bavail) * int64(s.Bsize), int64(s.Blocks) * int64(s.Bsize), nil
-}
+func diskSpace(dir string) (free, total int64, err error) { return diskspace.Of(dir) }
 
 // onOneDisk is true unless two directories are known to be on different file systems.
 func onOneDisk(a, b string) bool {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/api/webhook"
+	"github.com/syllecta/syllecta/internal/diskspace"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -27,8 +28,11 @@ func takeFreeSpace(n *harness.Node) {
 	}
 	defer f.Close()
 	testcluster.Eventually(n.T, "the free space of "+n.Name+" is taken", func() bool {
-		var s unix.Statfs_t
-		return f.Truncate(0) == nil && unix.Statfs(n.Dir, &s) == nil && unix.Fallocate(int(f.Fd()), 0, 0, int64(s.Bavail)*int64(s.Bsize)-256<<10) == nil
+		if f.Truncate(0) != nil {
+			return false
+		}
+		free, _, err := diskspace.Of(n.Dir)
+		return err == nil && unix.Fallocate(int(f.Fd()), 0, 0, free-256<<10) == nil
 	})
 }
 

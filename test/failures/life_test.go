@@ -21,11 +21,10 @@ import (
 	"testing"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
-
+	"github.com/syllecta/syllecta/internal/diskspace"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
+	"golang.org/x/sync/errgroup"
 )
 
 var (
@@ -330,13 +329,13 @@ func (l *life) report(when string) {
 
 // diskUse returns the bytes in use on the node's own disk, and the number of its files.
 func diskUse(n *harness.Node) (used int64, files int) {
-	var s unix.Statfs_t
-	if err := unix.Statfs(n.Dir, &s); err != nil {
+	free, total, err := diskspace.Of(n.Dir)
+	if err != nil {
 		n.T.Fatal(err)
 	}
 	_ = filepath.WalkDir(n.Dir, func(string, fs.DirEntry, error) error { // files come and go meanwhile
 		files++
 		return nil
 	})
-	return int64(s.Blocks-s.Bavail) * int64(s.Bsize), files
+	return total - free, files
 }

@@ -33,6 +33,7 @@ var allowedImports = map[string][]string{
 	"internal/words":               {},
 	"internal/secretfile":          {},
 	"internal/supervisor":          {},
+	"internal/diskspace":           {},
 	"internal/durable":             {},
 	"internal/goversion":           {},
 	"internal/headerlimit":         {},
@@ -46,7 +47,7 @@ var allowedImports = map[string][]string{
 	"cmd/syllecta/internal/owner":  {},
 	"cmd/syllecta/internal/bucket": {},
 	"fsm/store":                    {"fsm/internal/tree"},
-	"cluster":                      {"cluster/internal/autobackup", "cluster/internal/diskmutex", "cluster/internal/legacy", "cluster/internal/propose", "cluster/internal/raftwrap", "cluster/internal/rowstore", "cluster/internal/snaplog", "cluster/internal/snapstore", "cluster/internal/wrapper", "cluster/logstore", "fsm", "fsm/store", "internal/durable", "internal/generation", "internal/hostdial", "internal/secretfile", "snapshot"},
+	"cluster":                      {"cluster/internal/autobackup", "cluster/internal/diskmutex", "cluster/internal/legacy", "cluster/internal/propose", "cluster/internal/raftwrap", "cluster/internal/rowstore", "cluster/internal/snaplog", "cluster/internal/snapstore", "cluster/internal/wrapper", "cluster/logstore", "fsm", "fsm/store", "internal/diskspace", "internal/durable", "internal/generation", "internal/hostdial", "internal/secretfile", "snapshot"},
 	"cluster/internal/autobackup":  {"cluster/internal/propose", "cluster/internal/snaplog", "cluster/internal/snapstore", "cluster/logstore", "fsm", "internal/durable", "snapshot"},
 	"cluster/internal/propose":     {"fsm", "internal/generation"},
 	"cluster/internal/raftwrap":    {},
@@ -126,7 +127,7 @@ var allowedImports = map[string][]string{
 	"docs/examples/tutorial":         {"api/client"},
 	"docs/examples/webhook-receiver": {"api/client"},
 
-	"cmd/syllecta/internal/backupfile": {"cluster", "cmd/syllecta/internal/bucket"},
+	"cmd/syllecta/internal/backupfile": {"cluster", "cmd/syllecta/internal/bucket", "internal/diskspace"},
 
 	"cmd/syllecta/internal/cli":            {"api/client", "api/spelling", "api/types", "cmd/syllecta/internal/owner", "internal/secretfile"},
 	"cmd/syllecta/internal/cli/backupcmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/tenantcmd", "fsm", "internal/durable", "snapshot"},

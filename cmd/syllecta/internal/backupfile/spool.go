@@ -7,7 +7,8 @@ import (
 	"os"
 
 	"filippo.io/age"
-	"golang.org/x/sys/unix"
+
+	"github.com/syllecta/syllecta/internal/diskspace"
 )
 
 // spool copies a stream into a temporary file while the stream is read, so that it can be read again. The file is unlinked,
@@ -66,11 +67,11 @@ func (s *spool) Read(p []byte) (int, error) {
 // leavesTooLittleSpace reports whether the disk has less free space than twice the bytes read so far. It returns false if the
 // free space is unknown.
 func (s *spool) leavesTooLittleSpace() bool {
-	var disk unix.Statfs_t
-	if unix.Statfs(s.dir, &disk) != nil {
+	free, _, err := diskspace.Of(s.dir)
+	if err != nil {
 		return false
 	}
-	return uint64(disk.Bavail)*uint64(disk.Bsize) < 2*s.kept
+	return uint64(free) < 2*s.kept
 }
 
 // Seek goes back to the start, whatever its arguments are. The stream must have been read to its end.
