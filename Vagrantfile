@@ -61,7 +61,8 @@ Vagrant.configure("2") do |config|
     trigger.ruby do
       preparing.synchronize do
         prepared ||= system(File.join(PACKAGING, "vagrant/prepare.sh"), FILES, *addresses)
-        prepared or raise Vagrant::Errors::TriggersBadExitCodes
+        # The script has printed the cause. Without the code, Vagrant cannot format this error, and prints a backtrace.
+        raise Vagrant::Errors::TriggersBadExitCodes, code: $?.exitstatus unless prepared
       end
     end
   end

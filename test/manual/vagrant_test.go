@@ -4,11 +4,16 @@ package manual
 
 import (
 	"context"
+	"fmt"
+	"os"
 	"os/exec"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // machinesCleanup is how long the machines have to go away when the test's time is over.
@@ -34,4 +39,44 @@ func TestVagrantUp(t *testing.T) {
 	if err := cmd.Run(); err != nil {
 		t.Fatalf("machines/run.sh: %v", err)
 	}
+}
+
+// TestVagrantUpWithoutGo fails on the host, before any machine exists. So it needs no site.
+func TestVagrantUpWithoutGo(t *testing.T) {
+	home := t.TempDir()
+	provider := assert.MustGet(filepath.Abs("../machines/nspawn_provider"))
+	assert.Must(t, os.WriteFile(filepath.Join(home, "Vagrantfile"), fmt.Appendf(nil, "require %q\n", provider), 0o600))
+
+	cmd := exec.CommandContext(t.Context(), "vagrant", "up", "--provider", "nspawn", "--no-parallel")
+	cmd.Dir = "../.."
+	cmd.Env = append(os.Environ(),
+		"PATH="+programsExcept(t, "go"),
+		"NSPAWN_SITE="+t.TempDir(),
+		"VAGRANT_HOME="+home,
+		"VAGRANT_DOTFILE_PATH="+t.TempDir(),
+		"VAGRANT_CHECKPOINT_DISABLE=1",
+	)
+	output, err := cmd.CombinedOutput()
+
+	assert.ErrorContains(t, err, "exit status 1")
+	assert.Contains(t, "output", string(output), "Go is not installed", "unacceptable exit code 2")
+	assert.Lacks(t, "output", string(output), ".rb:") // as in each line of a backtrace
+}
+
+// programsExcept returns a directory with links to all programs on the PATH, except for one.
+func programsExcept(t *testing.T, missing string) string {
+	t.Helper()
+	links := t.TempDir()
+	taken := map[string]bool{missing: true}
+	for _, dir := range filepath.SplitList(os.Getenv("PATH")) {
+		programs, _ := os.ReadDir(dir) // the PATH may name a directory that does not exist
+		for _, program := range programs {
+			name := program.Name()
+			if !taken[name] {
+				taken[name] = true
+				assert.Must(t, os.Symlink(filepath.Join(dir, name), filepath.Join(links, name)))
+			}
+		}
+	}
+	return links
 }

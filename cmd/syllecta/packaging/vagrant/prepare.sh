@@ -6,6 +6,11 @@
 set -euo pipefail
 umask 077
 
+if ! command -v go >/dev/null; then
+  echo 'prepare.sh: Go is not installed, or not on the PATH. Install it from https://go.dev/dl, because this host builds the package.' >&2
+  exit 2
+fi
+
 here=$(cd "$(dirname "$0")" && pwd)
 command=$(cd "$here/../.." && pwd)
 mkdir -p "$1"
