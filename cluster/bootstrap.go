@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -28,6 +29,8 @@ type bootstrapState struct {
 	// wake starts the next search for other nodes at once.
 	wake      chan struct{}
 	obstacles obstacles
+	// addedAsNonVoter is BindRequest.NonVoter of the last such request.
+	addedAsNonVoter atomic.Bool
 
 	mu            sync.Mutex
 	bootstrapping string          // why no cluster was bootstrapped yet
@@ -37,7 +40,8 @@ type bootstrapState struct {
 	// rejected another one.
 	seeds         []string
 	rejectedPeers map[string]string
-	surveyed      bool // each known address has been contacted at least once
+	surveyed      bool            // each known address has been contacted at least once
+	lastSurvey    map[string]bool // the addresses that the last complete search has contacted; never modified
 	// inCluster holds, by address, the nodes with this cluster name that belong to an existing cluster. While the map has an
 	// entry, this node bootstraps no cluster. A node that stops responding stays in the map, because its cluster may only be
 	// unreachable.

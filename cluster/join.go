@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/syllecta/syllecta/fsm"
 )
@@ -28,7 +27,7 @@ const (
 	// discoverLeaderless is the pause while this node is a member but knows no leader. It is short because the cause may be
 	// that this node's address, or the addresses of other nodes, have changed.
 	discoverLeaderless = time.Second
-	// probeTimeout limits one probe; maxProbes is how many run at the same time.
+	// probeTimeout limits one probe; maxProbes is how many addresses of one list or one host name are probed at a time.
 	probeTimeout = 2 * time.Second
 	maxProbes    = 8
 	// maxRejectedPeers and maxSeeds limit how many other nodes this node remembers.
@@ -108,22 +107,25 @@ func (m *membership) gossipLabel() string {
 // addresses.
 func (m *membership) contactPeers(ctx context.Context) (met bool) {
 	addresses := m.addressesToTry()
-	found := make([]bool, len(addresses))
-	var group errgroup.Group
-	group.SetLimit(maxProbes)
-	for i, at := range addresses {
-		group.Go(func() error {
-			found[i] = m.contactPeer(ctx, at)
-			return nil
-		})
-	}
-	_ = group.Wait() // contactPeer returns no error
+	var mu sync.Mutex // guards contacted and met
+	contacted := make(map[string]bool)
+	forEachMachine(ctx, addresses, func(at string, unresolved error) {
+		m.bootstrap.beginContact(at)
+		isPeer := false
+		if unresolved != nil {
+			m.noteRejected(at, hello{}, unresolved)
+		} else {
+			isPeer = m.contactPeer(ctx, at)
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		contacted[at] = true
+		met = met || isPeer
+	})
 	if ctx.Err() == nil {
-		m.bootstrap.mu.Lock()
-		m.bootstrap.surveyed = true
-		m.bootstrap.mu.Unlock()
+		m.bootstrap.endSurvey(contacted)
 	}
-	return len(addresses) == 0 || slices.Contains(found, true)
+	return met || len(addresses) == 0
 }
 
 // addressesToTry returns the configured addresses, those that addSeed has remembered, and the addresses of the members that
@@ -254,6 +256,25 @@ func (b *bootstrapState) describeRejected() string {
 	return strings.Join(slices.Sorted(maps.Values(b.rejectedPeers)), ", ")
 }
 
+// beginContact is called before a search contacts an address. A new address holds a bootstrap back until the search ends. For
+// example, a name may have begun to resolve, and its new nodes may respond sooner than those of an existing cluster.
+func (b *bootstrapState) beginContact(at string) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if !b.lastSurvey[at] {
+		b.surveyed = false
+	}
+}
+
+// endSurvey notes that a search is complete, and forgets the obstacles at the addresses that it has not contacted.
+func (b *bootstrapState) endSurvey(contacted map[string]bool) {
+	b.obstacles.keepOnly(contacted)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.surveyed = true
+	b.lastSurvey = contacted
+}
+
 func (b *bootstrapState) hasSurveyed() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -311,7 +332,7 @@ func (m *membership) requestMembership(ctx context.Context, at raft.ServerAddres
 		NodeID:    m.clusterView.self,
 		DiskID:    m.handshake.diskID,
 		RaftAddr:  m.cfg.RaftAdvertise,
-		NonVoter:  m.cfg.NonVoter,
+		NonVoter:  m.cfg.NonVoter || m.bootstrap.addedAsNonVoter.Load(),
 		Version:   m.cfg.Version,
 		Feature:   m.cfg.featureLevel,
 	}
@@ -360,33 +381,6 @@ func (m *membership) acceptCluster(clusterID string) error {
 		m.wakeDiscovery()
 	}
 	return nil
-}
-
-// findMoved looks for members whose IP address has changed, as a pod's address does with each restart. A host name in
-// Config.Join still leads to such a member. So findMoved probes the addresses in Config.Join, except those in the list
-// `known`, and returns the nodes that respond.
-func (hs *handshake) findMoved(ctx context.Context, known []string) map[raft.ServerID]hello {
-	var mu sync.Mutex
-	found := make(map[raft.ServerID]hello)
-	var probes errgroup.Group
-	probes.SetLimit(maxProbes)
-	for _, at := range hs.cfg.Join {
-		if slices.Contains(known, at) {
-			continue
-		}
-		probes.Go(func() error {
-			who, err := hs.probe(ctx, at)
-			if err != nil {
-				return nil // no member responds at this address
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			found[who.NodeID] = who
-			return nil
-		})
-	}
-	_ = probes.Wait() // no probe returns an error
-	return found
 }
 
 // isDenial reports whether err shows that a process listens at the address but rejects the connection. The cause is a failed

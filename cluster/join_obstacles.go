@@ -121,6 +121,13 @@ func (o *obstacles) forget(at string) {
 	delete(o.byAddress, at)
 }
 
+// keepOnly forgets the obstacles at all other addresses. The machines behind a host name change over time.
+func (o *obstacles) keepOnly(addresses map[string]bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	maps.DeleteFunc(o.byAddress, func(at string, _ obstacle) bool { return !addresses[at] })
+}
+
 // all returns a copy, which the caller may change.
 func (o *obstacles) all() map[string]obstacle {
 	o.mu.Lock()

@@ -60,6 +60,9 @@ type BindRequest struct {
 	ClusterID string
 	// Leader is the leader's raft address. If the node is not added after all, it sends another JoinRequest there.
 	Leader string
+	// NonVoter says that the operator adds the node as a permanent non-voter, so the node's own requests must say the same.
+	// Nodes before 0.15.0 ignore it.
+	NonVoter bool
 }
 
 // BindReply accepts, or says why not.
@@ -114,6 +117,7 @@ func (s *joinService) Join(request JoinRequest, reply *JoinReply) error {
 
 // Bind binds this node to the leader's cluster, so that it follows that leader.
 func (s *joinService) Bind(request BindRequest, reply *BindReply) error {
+	s.membership.bootstrap.addedAsNonVoter.Store(request.NonVoter) // before acceptCluster starts the next search
 	if err := s.membership.acceptCluster(request.ClusterID); err != nil {
 		reply.Reason = err.Error()
 		return nil
@@ -247,18 +251,18 @@ func (m *membership) probeJoining(ctx context.Context, request JoinRequest) erro
 
 // addMember adds a node to the cluster as a non-voter. It does nothing if the node is a member already.
 func (m *membership) addMember(ctx context.Context, request JoinRequest) error {
+	return m.change(ctx, func() error { return m.addUnlessMember(ctx, request) })
+}
+
+// addUnlessMember is addMember for a caller that has called begin. Of several requests for one node, the first one counts.
+func (m *membership) addUnlessMember(ctx context.Context, request JoinRequest) error {
+	if err := m.checkJoin(request); err != nil { // the members or the feature level may have changed during the wait
+		return err
+	}
 	if _, member := m.clusterView.serverOf(request.NodeID); member {
 		return nil
 	}
-	release, err := m.begin(ctx)
-	if err != nil {
-		return err
-	}
-	defer release()
-	if err := m.checkJoin(request); err != nil { // the feature level may have risen meanwhile
-		return err
-	}
-	err = m.commit(ctx, fsm.AddMember{
+	err := m.commit(ctx, fsm.AddMember{
 		NodeID: string(request.NodeID), DiskID: request.DiskID, NonVoter: request.NonVoter,
 	})
 	if err != nil {

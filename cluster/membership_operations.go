@@ -57,20 +57,32 @@ func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool
 		return NodeStatus{}, err
 	}
 
-	var reply BindReply
-	err = m.handshake.ask(ctx, located(who.NodeID, raft.ServerAddress(raftAddr)), methodBind,
-		BindRequest{own, m.cfg.RaftAdvertise}, &reply)
-	if err == nil && !reply.Accepted {
-		return NodeStatus{}, refuse(ReasonOtherCluster, "%s rejected the request to join: %s", who.NodeID, reply.Reason)
-	}
+	// A node that is bound also asks to join by itself. So the binding is part of the change, and that request has to wait.
+	err = m.change(ctx, func() error {
+		if err := m.bind(ctx, who.NodeID, raftAddr, request.NonVoter); err != nil {
+			return err
+		}
+		return m.addUnlessMember(ctx, request)
+	})
 	if err != nil {
-		return NodeStatus{}, refuse(ReasonUnreachable, "%s did not respond to the request to join: %v", who.NodeID, err)
-	}
-
-	if err := m.addMember(ctx, request); err != nil {
 		return NodeStatus{}, err
 	}
 	return m.peers.memberStatus(who.NodeID), nil
+}
+
+// bind tells a node that this leader is about to add it.
+func (m *membership) bind(ctx context.Context, id raft.ServerID, raftAddr string, nonVoter bool) error {
+	ctx, cancel := context.WithTimeout(ctx, joinTimeout) // other changes of the members wait meanwhile
+	defer cancel()
+	request := BindRequest{ClusterID: m.handshake.binding.clusterID(), Leader: m.cfg.RaftAdvertise, NonVoter: nonVoter}
+	var reply BindReply
+	if err := m.handshake.ask(ctx, located(id, raft.ServerAddress(raftAddr)), methodBind, request, &reply); err != nil {
+		return refuse(ReasonUnreachable, "%s did not respond to the request to join: %v", id, err)
+	}
+	if !reply.Accepted {
+		return refuse(ReasonOtherCluster, "%s rejected the request to join: %s", id, reply.Reason)
+	}
+	return nil
 }
 
 // PlanRemoval returns what removing the node would mean. It changes nothing.
