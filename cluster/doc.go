@@ -51,7 +51,7 @@
 // Gossip only finds addresses. Raft connects to a node by its id, for which the address is looked up (peer_addresses.go). The
 // log decides who is a member. Adding or removing a member takes two steps: first a command, and then a change of raft's
 // configuration. If the second step is missing after an interruption, the leader completes it (membership.go). A node joins as
-// a non-voter and becomes a voter once it is healthy.
+// a non-voter and becomes a voter once it is healthy. A removed node takes part in elections until the second step is committed.
 //
 // # Replicating
 //

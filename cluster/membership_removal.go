@@ -14,8 +14,8 @@ import (
 // removedGrace is how long a removed node keeps running, so that its /readyz can report the removal.
 const removedGrace = 2 * time.Second
 
-// removeServer removes a node from raft's configuration. The node learns of its removal from its log, or when it next
-// pings or connects to a member.
+// removeServer removes a node from raft's configuration. Once that is committed, the node learns of its removal from its
+// log, or when it next pings or connects to a member.
 func (m *membership) removeServer(ctx context.Context, id raft.ServerID) error {
 	if _, known := m.clusterView.serverOf(id); !known {
 		return nil

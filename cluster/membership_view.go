@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
 	"github.com/syllecta/syllecta/fsm"
 )
 
@@ -18,6 +19,8 @@ import (
 type clusterView struct {
 	self raft.ServerID
 	raft atomic.Pointer[raft.Raft] // set once, when raft has started
+	// The field `removals` is set once, before raft starts.
+	removals atomic.Pointer[raftwrap.Removals]
 	// The field `latest` is the directory (tenants, API keys and members) as of the last entry that this node has applied.
 	latest atomic.Pointer[fsm.Directory]
 
@@ -82,15 +85,14 @@ func (r *clusterView) hasState() bool {
 	return started != nil && (started.LastIndex() > 0 || len(r.servers()) > 0)
 }
 
-// isRemoved reports whether a node is marked as removed, and has also left raft's configuration. The mark alone is not
-// enough: while the node is in the configuration, the others may need its vote, even to complete its removal.
+// isRemoved reports whether a node is marked as removed, and a configuration without it is committed. The mark alone is not
+// enough: until that commit, the others may need the node for an election, even to complete its removal.
 func (r *clusterView) isRemoved(id raft.ServerID) bool {
 	m := r.directory().Member(string(id))
 	if m == nil || !m.Removed() {
 		return false
 	}
-	_, there := r.serverOf(id)
-	return !there
+	return !r.removals.Load().Includes(id)
 }
 
 // check rejects removed nodes, and members that come with another data directory than the one they joined with. Until raft

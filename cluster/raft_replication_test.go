@@ -145,7 +145,8 @@ func TestElectionsGetPastStaleConnections(t *testing.T) {
 		}
 	}()
 
-	own := raftwrap.NewTransport(newTCPTransport(t), nil, nil, time.Hour)
+	removals := raftwrap.NewRemovals(nil, raft.Configuration{}, func() *raft.Raft { return nil })
+	own := raftwrap.NewTransport(newTCPTransport(t), nil, removals, nil, time.Hour)
 	at := peer.LocalAddr()
 	preVote := func() error {
 		return own.RequestPreVote("n1", at, &raft.RequestPreVoteRequest{}, &raft.RequestPreVoteResponse{})

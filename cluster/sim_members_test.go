@@ -62,6 +62,12 @@ func (c *simCluster) remove(s *simNode) {
 		r, refused := refusalOf(err)
 		return err == nil || refused && r.Reason == ReasonRemovedNode
 	})
+	c.awaitEnd(s)
+}
+
+// awaitEnd waits until a node ends because it was removed, and forgets it.
+func (c *simCluster) awaitEnd(s *simNode) {
+	c.t.Helper()
 	c.eventually(time.Minute, "end of "+string(s.id), func() bool { return len(s.process.Load().Fatal()) > 0 })
 	if err := <-s.process.Load().Fatal(); !errors.Is(err, ErrRemoved) {
 		c.t.Errorf("%s ended with %v", s.id, err)
@@ -79,9 +85,7 @@ func TestSimReplaceEveryMember(t *testing.T) {
 			t.Parallel()
 			inSimulation(t, 3, seed, func(t *testing.T, c *simCluster) {
 				var stored []*simOp
-				c.eventually(time.Minute, "knowledge of the members", func() bool {
-					return len(c.waitLeader().process.Load().Directory().Members()) == 3
-				})
+				c.awaitRecordedMembers()
 				for i, old := range slices.Clone(c.nodes) {
 					stored = append(stored, c.fill(fmt.Sprintf("before-%d", i), 5)...)
 					late := c.newcomer(3 + i)
@@ -107,9 +111,7 @@ func TestSimReplaceEveryMember(t *testing.T) {
 func TestSimDeadMembersDoNotCount(t *testing.T) {
 	t.Parallel()
 	inSimulation(t, 5, 1, func(t *testing.T, c *simCluster) {
-		c.eventually(time.Minute, "knowledge of the members", func() bool {
-			return len(c.waitLeader().process.Load().Directory().Members()) == 5
-		})
+		c.awaitRecordedMembers()
 		leader := c.waitLeader()
 		dead := c.others(leader)[:2]
 		for _, s := range dead {

@@ -215,3 +215,15 @@ func (a *applier) load(r io.Reader) (*fsm.Machine, int64, error) {
 	a.setDropped(nil)
 	return m, guard.read, err
 }
+
+// newestConfiguration returns the members as of the snapshot from which raft starts. Without a snapshot, there are none.
+func (s *snapshotStore) newestConfiguration() (raft.Configuration, error) {
+	all, err := s.List()
+	if err != nil {
+		return raft.Configuration{}, fmt.Errorf("list the snapshots: %w", err)
+	}
+	if len(all) == 0 {
+		return raft.Configuration{}, nil
+	}
+	return all[0].Configuration, nil
+}

@@ -21,6 +21,13 @@
 //     (cluster/raft_timeouts.go, newLeaderPatience: TestSimNewLeaderOutlastsItsLease)
 //   - A node grants a pre-vote for a term in which it has already voted, which splits the vote.
 //     (elections.go, preVote: TestLatePreVoteIsDeniedOnce)
+//   - A node denies its vote to a candidate whose joining or promotion it has missed, so a majority may never elect a leader.
+//     (elections.go, asVoter: TestSimStaleVoter, TestSimBareMajority, TestVotesForUnknownCandidates)
+//   - A node campaigns when a leader asks it to, even if it has been removed since.
+//     (elections.go, checkCandidate: TestSimRemovedNodeCannotTakeOver)
+//   - A node gets its own removal before that is committed, although the others may still need it for an election. Raft
+//     also does not show whether its configuration is committed.
+//     (removals.go, Removals: TestSimUncommittedRemoval, TestSimOverruledRemoval, TestSimBareMajority)
 //   - During a transfer of leadership, raft refuses writes while the successor catches up. A second transfer can block for
 //     ever (hashicorp/raft #696).
 //     (cluster/leader_transfer.go, askToLead: TestSimTransferCostsOneTimeout, TestSimTransferLeavesNothingBehind)

@@ -2,6 +2,9 @@ package raftwrap
 
 import (
 	"context"
+	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -10,15 +13,23 @@ import (
 // MaxIdleConns is how many idle connections raft's transport may keep to each peer.
 const MaxIdleConns = 3
 
+var errNoVoter = errors.New("this node is not a voter, so it asks for no votes")
+
 // RequestPreVote implements raft.WithPreVote.
 func (t *Transport) RequestPreVote(id raft.ServerID, to raft.ServerAddress,
 	request *raft.RequestPreVoteRequest, reply *raft.RequestPreVoteResponse) error {
+	if err := t.checkCandidate(request.RPCHeader); err != nil {
+		return err
+	}
 	return t.pastStaleConns(func() error { return t.closableTransport.RequestPreVote(id, to, request, reply) })
 }
 
 // RequestVote implements raft.Transport.
 func (t *Transport) RequestVote(id raft.ServerID, to raft.ServerAddress,
 	request *raft.RequestVoteRequest, reply *raft.RequestVoteResponse) error {
+	if err := t.checkCandidate(request.RPCHeader); err != nil {
+		return err
+	}
 	return t.pastStaleConns(func() error { return t.closableTransport.RequestVote(id, to, request, reply) })
 }
 
@@ -47,7 +58,51 @@ func (t *Transport) pastStaleConns(send func() error) error {
 	return err
 }
 
-// latePreVotes holds, for each candidate, the last term for which preVote has denied it. Only Run uses it.
+func voterIDs(r *raft.Raft) (ids []raft.ServerID) {
+	for _, s := range r.GetConfiguration().Configuration().Servers {
+		if s.Suffrage == raft.Voter {
+			ids = append(ids, s.ID)
+		}
+	}
+	return ids
+}
+
+// asVoter returns the id under which raft sees a candidate. While this node knows no leader, every candidate passes for a voter.
+//
+// Raft (1.8.0) denies its vote to a candidate that it does not know as a voter. But a node that has missed the candidate's joining
+// or promotion learns of it only from a leader, so a majority could stay without one forever. The algorithm does not need that
+// check (Raft thesis, 4.1): a node still votes once in a term, and only for a log that is at least as recent as its own. Raft uses
+// the id for nothing else. It saves its vote under the candidate's address, which includes the true id.
+//
+// The check stays while there is a leader, and for the requests of a transfer of leadership, which a voter grants although it has
+// a leader. Otherwise a late transfer could let a removed node depose that leader.
+func (t *Transport) asVoter(candidate []byte) []byte {
+	r := t.raft.Load()
+	if r == nil {
+		return candidate
+	}
+	if _, leader := r.LeaderWithID(); leader != "" {
+		return candidate
+	}
+	voters := voterIDs(r)
+	if len(voters) == 0 || slices.Contains(voters, raft.ServerID(candidate)) {
+		return candidate // raft accepts it as it is
+	}
+	return []byte(voters[0])
+}
+
+// checkCandidate rejects this node's own request for a vote, unless its log lists this node as a voter.
+//
+// Raft (1.8.0) checks that before an ordinary election, but not when a leader has asked for one. If that request arrives after the
+// node's removal, the node campaigns until it ends, and asVoter would let it win. But a leader always counts itself as a voter.
+func (t *Transport) checkCandidate(self raft.RPCHeader) error {
+	if r := t.raft.Load(); r != nil && !slices.Contains(voterIDs(r), raft.ServerID(self.ID)) {
+		return errNoVoter
+	}
+	return nil
+}
+
+// latePreVotes holds the candidates that preVote has last denied, each with the term of that denial. Only Run uses it.
 type latePreVotes map[raft.ServerID]uint64
 
 // preVote returns raft's response to a request for a pre-vote, but denies a request for a term that has already begun here.
@@ -59,6 +114,8 @@ type latePreVotes map[raft.ServerID]uint64
 // Each candidate is denied only once in a term. A denial does not raise the candidate's term, so otherwise the only node that
 // can win might stay one term behind forever.
 func (t *Transport) preVote(ctx context.Context, request *raft.RequestPreVoteRequest, late latePreVotes) (any, error) {
+	candidate := raft.ServerID(request.ID)
+	request.ID = t.asVoter(request.ID)
 	responses := make(chan raft.RPCResponse, 1)
 	select {
 	case t.passed <- raft.RPC{Command: request, RespChan: responses}:
@@ -71,8 +128,8 @@ func (t *Transport) preVote(ctx context.Context, request *raft.RequestPreVoteReq
 	if !ok || !response.Granted {
 		return result.Response, result.Error
 	}
-	candidate := raft.ServerID(request.ID)
 	if t.term() >= request.Term && late[candidate] != request.Term {
+		maps.DeleteFunc(late, func(_ raft.ServerID, term uint64) bool { return term < request.Term })
 		late[candidate] = request.Term
 		response.Granted = false
 	}

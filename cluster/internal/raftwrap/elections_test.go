@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestStaleRequestsAreRepeatedOnlyInTime(t *testing.T) {
@@ -77,4 +79,54 @@ func TestLatePreVoteIsDeniedOnce(t *testing.T) {
 			}
 		}
 	})
+}
+
+// TestVotesForUnknownCandidates asks a node for its vote in one term, in the names of nodes that it has never heard of.
+func TestVotesForUnknownCandidates(t *testing.T) {
+	t.Parallel()
+	const term = 5
+	header := func(id string) raft.RPCHeader {
+		return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: []byte(id)}
+	}
+	vote := func(id string) *raft.RequestVoteRequest {
+		return &raft.RequestVoteRequest{RPCHeader: header(id), Term: term, LastLogIndex: 1, LastLogTerm: 1}
+	}
+	behind := vote("new")
+	behind.LastLogIndex = 0
+	transfer := vote("new")
+	transfer.LeadershipTransfer = true
+
+	for name, c := range map[string]struct {
+		before  any // a request that the node gets first
+		request *raft.RequestVoteRequest
+		want    bool
+	}{
+		"without a leader":                 {nil, vote("new"), true},
+		"the same candidate again":         {vote("new"), vote("new"), true},
+		"after another unknown candidate":  {vote("other"), vote("new"), false},
+		"after a known candidate":          {vote("n1"), vote("new"), false},
+		"a known one after an unknown one": {vote("new"), vote("n1"), false},
+		"with a shorter log":               {nil, behind, false},
+		"in a transfer":                    {nil, transfer, false},
+		"with a leader":                    {&raft.AppendEntriesRequest{RPCHeader: header("n1"), Term: term - 1}, vote("new"), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				_, watched := newVoters()
+				watched.Attach(startRaft(t, watched, "n0", "n1", "n2"))
+				go watched.Run(t.Context(), func(*raft.RPC) error { return nil }, func(*raft.RPC) bool { return false })
+				ask := func(request any) any {
+					responses := make(chan raft.RPCResponse, 1)
+					watched.waiting <- raft.RPC{Command: request, RespChan: responses}
+					result := <-responses
+					assert.Must(t, result.Error)
+					return result.Response
+				}
+				if c.before != nil {
+					ask(c.before)
+				}
+				assert.Equal(t, "granted", ask(c.request).(*raft.RequestVoteResponse).Granted, c.want)
+			})
+		})
+	}
 }

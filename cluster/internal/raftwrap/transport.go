@@ -3,7 +3,6 @@ package raftwrap
 import (
 	"context"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -36,8 +35,9 @@ type closableTransport interface {
 // Only Run sends to the channel `passed`, and only Run receives from the channels `heartbeats` and `waiting`.
 type Transport struct {
 	closableTransport
-	logs   *Log
-	passed chan raft.RPC // the messages that raft consumes
+	logs     *Log
+	removals *Removals
+	passed   chan raft.RPC // the messages that raft consumes
 	// heartbeats holds a heartbeat that was answered, but not yet passed to raft. One is enough, so others are dropped.
 	heartbeats chan raft.RPC
 	waiting    chan raft.RPC             // heartbeats that only raft can answer
@@ -65,10 +65,12 @@ type Transport struct {
 }
 
 // NewTransport wraps t, which must also implement raft.WithPreVote and raft.WithClose.
-func NewTransport(t raft.Transport, logs *Log, patience func() time.Duration, electionTimeout time.Duration) *Transport {
+func NewTransport(t raft.Transport, logs *Log, removals *Removals, patience func() time.Duration,
+	electionTimeout time.Duration) *Transport {
 	return &Transport{
 		closableTransport: t.(closableTransport),
 		logs:              logs,
+		removals:          removals,
 		passed:            make(chan raft.RPC),
 		heartbeats:        make(chan raft.RPC, 1),
 		waiting:           make(chan raft.RPC),
@@ -91,13 +93,15 @@ func (t *Transport) term() uint64 {
 	return 0
 }
 
-// committed returns the index of the last entry that raft knows to be committed, or 0 before Attach. Loading a snapshot raises
+func (t *Transport) committed() uint64 { return committedIndex(t.raft.Load()) }
+
+// committedIndex returns the index of the last entry that raft knows to be committed, or 0 if r is nil. Loading a snapshot raises
 // only raft's applied index.
-func (t *Transport) committed() uint64 {
-	if r := t.raft.Load(); r != nil {
-		return max(r.CommitIndex(), r.AppliedIndex())
+func committedIndex(r *raft.Raft) uint64 {
+	if r == nil {
+		return 0
 	}
-	return 0
+	return max(r.CommitIndex(), r.AppliedIndex())
 }
 
 // Wait waits for the heartbeats that are still in flight. Raft must have shut down, so that it sends no more.
@@ -107,6 +111,9 @@ func (t *Transport) Wait() { t.contacts.asking.Wait() }
 // the follower has responded. The type contacts explains why.
 func (t *Transport) AppendEntries(id raft.ServerID, to raft.ServerAddress,
 	request *raft.AppendEntriesRequest, reply *raft.AppendEntriesResponse) error {
+	if err := t.removals.await(id, request); err != nil {
+		return err
+	}
 	// In raft (1.8.0), a leader's replication keeps running after its term has ended, and reads the log while the next
 	// leader overwrites it. A request that is built then may mix entries of both leaders, and must not be sent. This node
 	// adopts the new term before the next leader can change its log. So if the request's term is still the current one, the
@@ -164,7 +171,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, to raft.ServerAddress,
 func (t *Transport) awaitReturn(id raft.ServerID, term uint64) {
 	back, _ := t.away.LoadOrStore(id, make(chan struct{}))
 	for r := t.raft.Load(); r != nil && r.State() == raft.Leader && r.CurrentTerm() == term; {
-		if !isMember(r, id) {
+		if !isMember(r.GetConfiguration().Configuration(), id) {
 			t.away.Delete(id)
 			return
 		}
@@ -176,11 +183,6 @@ func (t *Transport) awaitReturn(id raft.ServerID, term uint64) {
 		case <-time.After(awayCheckEvery):
 		}
 	}
-}
-
-func isMember(r *raft.Raft, id raft.ServerID) bool {
-	servers := r.GetConfiguration().Configuration().Servers
-	return slices.ContainsFunc(servers, func(s raft.Server) bool { return s.ID == id })
 }
 
 // limitCommit lowers the commit index of a request, so that the follower applies only entries that meet both conditions:
@@ -258,6 +260,9 @@ func (t *Transport) Run(ctx context.Context, see func(*raft.RPC) error, answer f
 		t.notePlannedElection(rpc.Command)
 		if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok {
 			rpc.Command = steps.limit(request, t.committed())
+		}
+		if request, ok := rpc.Command.(*raft.RequestVoteRequest); ok && !request.LeadershipTransfer {
+			request.ID = t.asVoter(request.ID)
 		}
 		if request, ok := rpc.Command.(*raft.RequestPreVoteRequest); ok {
 			rpc.Respond(t.preVote(ctx, request, late))

@@ -21,7 +21,8 @@ type votersByHand struct {
 func newVoters() (*votersByHand, *Transport) {
 	_, inmem := raft.NewInmemTransport("n0")
 	v := &votersByHand{InmemTransport: inmem, asked: make(chan uint64, 2), arrive: make(chan struct{})}
-	return v, NewTransport(v, &Log{}, func() time.Duration { return 0 }, time.Second)
+	removals := NewRemovals(nil, raft.Configuration{}, func() *raft.Raft { return nil })
+	return v, NewTransport(v, &Log{}, removals, func() time.Duration { return 0 }, time.Second)
 }
 
 // SetHeartbeatHandler implements raft.Transport.
