@@ -21,10 +21,14 @@ import (
 // AdminToken is the admin token of every Cluster.
 const AdminToken = "clients-admin-token-0123456789"
 
+const tokenFile = "admin-token"
+
 // Cluster is three nodes. They exit with the process that started them.
 type Cluster struct {
 	Servers string // the URLs of the nodes, separated by commas
 	Admin   *syllecta.Client
+	dir     string
+	seeds   []string // the Raft addresses of the first three nodes
 	nodes   []*node
 	tenants atomic.Int32
 }
@@ -41,7 +45,7 @@ type node struct {
 // Start starts the nodes and waits until they are ready. If flags is not nil, Start calls it for each node in turn, and adds
 // the result to that node's flags. Call Stop after an error too.
 func (c *Cluster) Start(binary, dir string, flags func(raftAddr string) []string) error {
-	token := filepath.Join(dir, "admin-token")
+	token := filepath.Join(dir, tokenFile)
 	if err := os.WriteFile(token, []byte(AdminToken), 0o600); err != nil {
 		return err
 	}
@@ -52,30 +56,50 @@ func (c *Cluster) Start(binary, dir string, flags func(raftAddr string) []string
 	http := addresses[:3]
 	raft := addresses[3:6]
 	gossip := addresses[6:]
+	c.dir = dir
+	c.seeds = raft
 	for i := range http {
-		name := fmt.Sprint("node", i+1)
-		n := &node{binary: binary, log: filepath.Join(dir, name+".log"), args: []string{
-			"server", "--exit-with-stdin", "--log-format=text", "--raft-multiplier=3", "--bootstrap-expect=3",
-			"--node-id=" + name, "--data-dir=" + filepath.Join(dir, name), "--admin-token-file=" + token,
-			"--http-addr=" + http[i], "--raft-addr=" + raft[i], "--gossip-addr=" + gossip[i], "--join=" + strings.Join(raft, ","),
-		}}
+		own := []string{"--bootstrap-expect=3"}
 		if flags != nil {
-			n.args = append(n.args, flags(raft[i])...)
+			own = append(own, flags(raft[i])...)
 		}
-		n.self, err = syllecta.New(syllecta.WithServers("http://"+http[i]), syllecta.WithAdminToken(AdminToken), syllecta.WithoutRetries())
-		if err != nil {
+		if err := c.add(binary, http[i], raft[i], gossip[i], own); err != nil {
 			return err
 		}
-		if err := n.start(); err != nil {
-			return err
-		}
-		c.nodes = append(c.nodes, n)
 	}
 	c.Servers = "http://" + strings.Join(http, ",http://")
 	if c.Admin, err = syllecta.New(syllecta.WithServers(c.Servers), syllecta.WithAdminToken(AdminToken)); err != nil {
 		return err
 	}
 	return c.WaitReady()
+}
+
+// AddNode starts one more node, which joins through the first three, and returns its URL. The fields of the Cluster do not change.
+func (c *Cluster) AddNode(binary string, flags ...string) (url string, err error) {
+	addresses, err := FreeAddresses(3)
+	if err != nil {
+		return "", err
+	}
+	return "http://" + addresses[0], c.add(binary, addresses[0], addresses[1], addresses[2], flags)
+}
+
+func (c *Cluster) add(binary, http, raft, gossip string, flags []string) error {
+	name := fmt.Sprint("node", len(c.nodes)+1)
+	n := &node{binary: binary, log: filepath.Join(c.dir, name+".log"), args: append([]string{
+		"server", "--exit-with-stdin", "--log-format=text", "--raft-multiplier=3",
+		"--node-id=" + name, "--data-dir=" + filepath.Join(c.dir, name), "--admin-token-file=" + filepath.Join(c.dir, tokenFile),
+		"--http-addr=" + http, "--raft-addr=" + raft, "--gossip-addr=" + gossip, "--join=" + strings.Join(c.seeds, ","),
+	}, flags...)}
+	var err error
+	n.self, err = syllecta.New(syllecta.WithServers("http://"+http), syllecta.WithAdminToken(AdminToken), syllecta.WithoutRetries())
+	if err != nil {
+		return err
+	}
+	if err := n.start(); err != nil {
+		return err
+	}
+	c.nodes = append(c.nodes, n)
+	return nil
 }
 
 func (n *node) start() error {
@@ -125,6 +149,18 @@ func (c *Cluster) Leader() (index int, term uint64, err error) {
 func (c *Cluster) Restart(index int) error {
 	c.nodes[index].Kill()
 	return c.nodes[index].start()
+}
+
+// KillNode kills a node with SIGKILL.
+func (c *Cluster) KillNode(index int) { c.nodes[index].Kill() }
+
+// AwaitExit waits until a node has ended by itself, and returns its exit code.
+func (c *Cluster) AwaitExit(index int) (code int, err error) {
+	n := c.nodes[index]
+	if !n.AwaitExit() {
+		return 0, fmt.Errorf("node%d still runs", index+1)
+	}
+	return n.ExitCode(), nil
 }
 
 // Freeze suspends a node with SIGSTOP while the function `during` runs. The kernel still accepts connections for the node.
