@@ -162,7 +162,8 @@ func (n *Node) table() []setting {
 		{
 			name: "join", unit: "host:port", list: true, set: n.setJoin,
 			allowed: "a host or IP address, a colon and a port; for several, repeat the flag or use commas",
-			usage:   "Raft addresses of other nodes, which this node contacts to find the cluster; the node's own address is ignored",
+			usage: "Raft addresses of other nodes, which this node contacts to find the cluster; a host name may stand for several nodes, " +
+				"and the node's own address is ignored",
 		},
 		toggle("non-voter", "join as a non-voter, which replicates all data but never votes", &n.Cluster.NonVoter),
 		equal(timeOf(&n.Cluster.PromoteAfter), duration("promote-after", cluster.DefaultPromoteAfter, 100*time.Millisecond, time.Hour,

@@ -33,8 +33,9 @@ performs the recovery the next time it starts. Follow these steps:
 
 Recovery creates a new cluster with a new ID, which members of the old cluster reject. Do not
 recover while other members are still running. The command tries to contact them, and fails if any
-of them responds. If the cluster uses node certificates, the command needs this node's certificates,
-and reads the same settings as "syllecta server" to find them. On a node that runs under systemd, it
+of them responds. It does not know the nodes that joined while this node was down, so check those
+yourself. If the cluster uses node certificates, the command needs this node's certificates, and
+reads the same settings as "syllecta server" to find them. On a node that runs under systemd, it
 uses the service's settings.
 
 You can also recover two nodes into one cluster. Specify both with --peer, using their Raft
