@@ -61,7 +61,7 @@ func (s shortage) err() error {
 }
 
 // capacityWatch knows whether this node and a majority of the voters have disk and memory for new work. On a leader
-// that is unfit for its role, it transfers leadership (leader_transfer.go).
+// that is unfit for its role, it transfers leadership (leader_unfit.go).
 type capacityWatch struct {
 	cfg         Config
 	log         *slog.Logger
