@@ -149,7 +149,7 @@ type Config struct {
 	// Settings lists the settings that must be equal on all nodes. The node only reports them: see UnequalSettings.
 	Settings []Setting
 	// Secrets returns a new map of the secrets that must be equal on all nodes. Its keys are the names that an operator
-	// sees. See UnequalSecrets.
+	// sees. See UnequalSecrets. A leader without the secret "admin token" transfers leadership to a voter that has it.
 	Secrets func() map[string][]byte
 	// FileChecks are functions that test whether the files that the node needs at its next start can still be loaded. They
 	// cover files that this package does not read itself, such as the admin token's file. The node reports their errors, so

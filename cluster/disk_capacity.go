@@ -75,13 +75,15 @@ type capacityWatch struct {
 	lastSpace lastSpace
 	warned    bool // low memory was logged; only the goroutine of capacityWatch.run uses this field
 
-	// Only the goroutine of transferWhenUnfit uses these two fields. They outlast a term.
+	// Only the goroutine of transferWhenUnfit uses these fields. They outlast a term.
 	transferTriedAt   time.Time // the last attempt to transfer leadership
 	leftForSlownessAt time.Time // when this node last gave up leadership because its disk was slow
+	retreats          retreats
 }
 
 func newCapacityWatch(l *leadership, disk *diskState) *capacityWatch {
 	w := &capacityWatch{cfg: l.cfg, log: l.log, clusterView: l.clusterView, disk: disk, peers: l.peers, leadership: l}
+	w.retreats = retreats{}
 	gauge := func(name, help string, value func(Room) float64) {
 		w.cfg.Metrics.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help},
 			func() float64 { return value(w.own()) }))

@@ -70,7 +70,8 @@
 //
 // A slow disk is not fatal, but on the leader it delays every write. Each node therefore measures its flushes, and reports
 // them to its peers (disk_flushes.go). A leader transfers leadership if its disk is slow or full, or if its memory is full,
-// provided that a majority of the voters is better off (leader_unfit.go).
+// provided that a majority of the voters is better off (leader_unfit.go). It also transfers leadership if it lacks a secret
+// that another voter has (leader_secrets.go).
 //
 // # Reporting
 //

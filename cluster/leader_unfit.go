@@ -23,13 +23,17 @@ const (
 // relief is a transfer of leadership that would help the cluster.
 type relief struct {
 	to []raft.Server // the voters that may take over
-	// ownFlush is how long this node's slow flushes take, if a slow disk is the reason. It is 0 if the reason is a shortage.
-	ownFlush time.Duration
+	// ownFlush is how long this node's slow flushes take, if a slow disk is the reason. Otherwise it is 0.
+	ownFlush     time.Duration
+	lacksSecrets bool // a missing secret is the reason
 }
 
-// transferWhenUnfit runs on the leader until ctx ends. A leader that lacks disk space or memory refuses work that the other
-// voters could do, and a leader with a slow disk delays every write. So such a leader transfers leadership.
+// transferWhenUnfit runs on the leader until ctx ends. A leader that lacks disk space, memory or a secret refuses work that
+// other voters could do, and a leader with a slow disk delays every write. So such a leader transfers leadership.
 func (w *capacityWatch) transferWhenUnfit(ctx context.Context) {
+	if l := w.leadership; l.transport.Planned(l.raft.CurrentTerm()) {
+		w.retreats.noteTransfer(w.peers.fresh())
+	}
 	ticker := time.NewTicker(pingEvery)
 	defer ticker.Stop()
 	since := time.Now()
@@ -52,13 +56,17 @@ func (w *capacityWatch) transferWhenUnfit(ctx context.Context) {
 func (w *capacityWatch) transfer(ctx context.Context, r relief) {
 	w.transferTriedAt = time.Now()
 	forSlowness := r.ownFlush > 0
-	if forSlowness {
+	switch {
+	case forSlowness:
 		w.log.Warn("transferring leadership to a node with a faster disk", "flushMs", r.ownFlush.Milliseconds())
-	} else {
+	case r.lacksSecrets:
+		w.log.Warn("transferring leadership, because this node lacks the admin token or a key-encryption key; " +
+			"to see which, run syllecta doctor against another node")
+	default:
 		w.log.Warn("transferring leadership to a node with more free disk space or memory",
 			"shortOf", choose(w.own().MemoryFull, "memory", "disk"))
 	}
-	err := w.leadership.askToLead(ctx, r.to...)
+	err := w.leadership.askToLead(ctx, w.withMostSecrets(r.to)...)
 	if err == nil && forSlowness {
 		w.leftForSlownessAt = time.Now()
 	}
@@ -77,6 +85,9 @@ func (w *capacityWatch) findRelief() (relief, bool) {
 			return relief{to: to}, true
 		}
 	}
+	if to := w.withMoreSecrets(); len(to) > 0 {
+		return relief{to: to, lacksSecrets: true}, true
+	}
 
 	own, slow := w.peers.flushes.slowDisk()
 	if !slow {
@@ -87,6 +98,12 @@ func (w *capacityWatch) findRelief() (relief, bool) {
 	}
 	// The successor needs no ample capacity: nodes fill up alike, and a cluster that is nearly full should be fast, too.
 	to := w.fitMajority(func(h peerStatus) bool { return own.isOutrunBy(h) && h.reply.Facts.Room.shortage() == noShortage })
+	// A slow leader is better than one that rejects work for lack of a secret.
+	ownFacts := w.peers.facts.get()
+	to = slices.DeleteFunc(to, func(s raft.Server) bool {
+		peer := w.peers.nodeStatus(s)
+		return compareMissingSecrets(&peer.Facts, &ownFacts) > 0
+	})
 	return relief{to: to, ownFlush: own.median}, len(to) > 0
 }
 

@@ -23,8 +23,8 @@ const (
 )
 
 // Facts are the status data that a node sends to its peers. Most fields are only shown to operators: the cluster's behaviour
-// depends only on Room, DiskFloor, Flushes, WantedIndex, Standing and BacksOff. Times are Unix milliseconds by the node's wall
-// clock, and 0 means that there is no such time.
+// depends only on Room, DiskFloor, Flushes, WantedIndex, Standing and BacksOff, and on the fields that leader_secrets.go reads.
+// Times are Unix milliseconds by the node's wall clock, and 0 means that there is no such time.
 type Facts struct {
 	StartedAtMs int64
 	// LeaderSinceMs is when the node last became leader. LeaderGap is the time between its last contact with a leader and
