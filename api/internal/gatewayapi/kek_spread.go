@@ -45,7 +45,8 @@ func (req *request) compareKEKs() (checked *envelope.Vault, unchecked []string, 
 	}
 	faults, unchecked := kekFaults(status.Nodes, vault.IDs())
 	if len(faults) > 0 {
-		return nil, nil, problem.NoKEK.New("%s: give every node the same --kek-file; nothing was changed", strings.Join(faults, ", "))
+		return nil, nil, problem.NoKEK.New("%s: every node needs all keys in its --kek-file, so add the missing ones, "+
+			"and overwrite no file; nothing was changed", strings.Join(faults, ", "))
 	}
 	return vault, unchecked, nil
 }

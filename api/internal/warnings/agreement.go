@@ -3,6 +3,7 @@ package warnings
 import (
 	"strings"
 
+	"github.com/syllecta/syllecta/api/envelope"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cluster"
 )
@@ -14,14 +15,18 @@ func (v *clusterView) settingsDiffer() (found []types.Warning) {
 			Action: "give all nodes the same --" + s.Name + ", and restart the changed nodes one at a time",
 		})
 	}
-	return found
+	return append(found, v.wrongAddresses()...)
 }
 
 func (v *clusterView) secretsDiffer() (found []types.Warning) {
 	for _, s := range cluster.UnequalSecrets(v.Nodes) {
+		action := "give all nodes the same file; " + runbook("tasks/keys.md")
+		if isKEK := strings.HasPrefix(s.Name, envelope.SecretName("")); isKEK {
+			action = "append the key to the files that lack it, and overwrite no file, because it may hold the only copy of a key; " +
+				runbook("emergencies/kek-missing.md")
+		}
 		found = append(found, types.Warning{
-			Target: s.Name, Text: "The nodes do not have the same " + s.Name + ": " + valuesByNode(s),
-			Action: "give all nodes the same file; " + runbook("tasks/keys.md"),
+			Target: s.Name, Text: "The nodes do not have the same " + s.Name + ": " + valuesByNode(s), Action: action,
 		})
 	}
 	return found
