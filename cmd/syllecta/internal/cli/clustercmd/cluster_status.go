@@ -54,8 +54,11 @@ works even if the cluster has no leader.
 	return cmd
 }
 
-// readCluster returns the status of the cluster. For text output, it also returns a note if the cluster warns about frequent
-// elections. The status alone would hide that problem: it shows a single moment, at which the current leader looks healthy.
+// notedWarnings are the codes of the problems that the status alone would hide. It shows a single moment, at which the current
+// leader looks healthy, and it does not show what another node would do as the leader.
+var notedWarnings = []string{"elections", "kek_missing", "secrets_differ", "settings_differ"}
+
+// readCluster returns the status of the cluster. For text output, it also returns a note for each of the notedWarnings.
 func readCluster(f *cli.AdminFlags, ctx context.Context, c *client.Client) (view *types.Cluster, notes []string, err error) {
 	if view, err = c.Cluster(ctx); err != nil || f.Term.JSON {
 		return view, nil, err
@@ -63,7 +66,7 @@ func readCluster(f *cli.AdminFlags, ctx context.Context, c *client.Client) (view
 	// Ignore an error, because the status is useful without the notes.
 	if list, err := c.AllWarnings(ctx, types.WarningQuery{NodesOnly: true}); err == nil {
 		for _, w := range list.Warnings {
-			if w.Code == "elections" {
+			if slices.Contains(notedWarnings, w.Code) {
 				notes = append(notes, w.Text)
 			}
 		}

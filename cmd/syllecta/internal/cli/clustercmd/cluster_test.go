@@ -251,6 +251,24 @@ func TestClusterStatusCountsElections(t *testing.T) {
 	}
 }
 
+func TestClusterStatusShowsDifferences(t *testing.T) {
+	t.Parallel()
+	view := viewJSON("node1", "1 1 0", memberJSON("node1"))
+	for _, code := range []string{"settings_differ", "secrets_differ", "kek_missing"} {
+		t.Run(code, func(t *testing.T) {
+			api := clitest.NewAdminAPI(t, map[string]string{
+				"GET /v1/admin/cluster":                 view,
+				"GET /v1/admin/warnings?nodesOnly=true": `{"warnings":[{"code":"` + code + `","text":"node3 differs"}]}`,
+			})
+			out, _, exit := program.Run(t, api.Env(), "cluster", "status")
+			assert.Contains(t, "text", out, "note: node3 differs\n")
+			assert.Equal(t, "exit code", exit, cli.ExitOK)
+			out, _, _ = program.Run(t, api.Env(), "cluster", "status", "--json")
+			assert.Equal(t, "JSON", out, view+"\n")
+		})
+	}
+}
+
 func TestClusterStatusJSON(t *testing.T) {
 	t.Parallel()
 	answer := strings.Replace(viewJSON("node1", "1 1 0", memberJSON("node1")), `"blue"`, `"<a&b>"`, 1)

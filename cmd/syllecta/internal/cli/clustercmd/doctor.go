@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -114,6 +115,7 @@ const (
 	codeNoConnection = "no_connection"
 	codeTokenRefused = "token_refused"
 	codeNotReady     = "not_ready"
+	codeTwoClusters  = "two_clusters" // the cluster reports this code, too
 )
 
 // probe is the result of the requests to one address.
@@ -201,6 +203,7 @@ func diagnose(f *cli.AdminFlags, ctx context.Context) (*diagnosis, error) {
 	if err := d.readWarnings(ctx, best.client); err != nil {
 		return nil, err
 	}
+	d.compareClusters(named)
 	d.Summary = d.summarise(best.view)
 	if best.view.LacksBackups() {
 		d.Notes = append(d.Notes, noBackups)
@@ -254,6 +257,32 @@ func unprobedURLs(v *types.Cluster, probes []probe) []string {
 		}
 	}
 	return urls
+}
+
+// compareClusters adds a warning if the named servers belong to different clusters. Neither cluster may know of the other, but
+// a client with this list of servers uses both.
+func (d *diagnosis) compareClusters(named []probe) {
+	urlsByCluster := map[string][]string{}
+	for _, p := range named {
+		if p.view != nil && !p.hasNoCluster() && p.view.ClusterID != "" {
+			urlsByCluster[p.view.ClusterID] = append(urlsByCluster[p.view.ClusterID], p.url)
+		}
+	}
+	if len(urlsByCluster) < 2 || d.has(codeTwoClusters) {
+		return
+	}
+
+	var clusters []string
+	for _, id := range slices.Sorted(maps.Keys(urlsByCluster)) {
+		clusters = append(clusters, id+" at "+strings.Join(urlsByCluster[id], ", "))
+	}
+	d.Passed = slices.DeleteFunc(d.Passed, func(code string) bool { return code == codeTwoClusters })
+	// This warning comes first, because the others describe only one of the clusters.
+	d.Warnings = slices.Insert(d.Warnings, 0, types.Warning{
+		Code: codeTwoClusters, Severity: "error",
+		Text:   "The servers belong to different clusters, so work may run twice: " + strings.Join(clusters, "; "),
+		Action: "decide which cluster to keep; read the runbook with: syllecta manual emergencies/two-clusters.md",
+	})
 }
 
 // checkConnections adds warnings about the probes. The parameter `best` is the probe that has returned the cluster's status.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
@@ -192,4 +193,49 @@ func TestNodeWithoutClusterSaysWhy(t *testing.T) {
 			t.Errorf("doctor printed\n%s\nwant nothing about %q", out, wrong)
 		}
 	}
+}
+
+func TestDoctorComparesClusters(t *testing.T) {
+	t.Parallel()
+	member := func(clusterID, warnings string) string {
+		return clitest.NewAdminAPI(t, map[string]string{
+			"GET /readyz":            "{}",
+			"GET /v1/admin/warnings": warnings,
+			"GET /v1/admin/cluster":  `{"clusterName":"prod","clusterId":"` + clusterID + `","leaderId":"n1","voters":1}`,
+		}).URL
+	}
+	const passed = `{"passed":["two_clusters"]}`
+	doctor := func(t *testing.T, servers ...string) (d diagnosis, exit int) {
+		env := map[string]string{"SYLLECTA_SERVER": strings.Join(servers, ","), "SYLLECTA_ADMIN_TOKEN": clitest.Token}
+		out, _, exit := program.Run(t, env, "doctor", "--json")
+		assert.Must(t, json.Unmarshal([]byte(out), &d))
+		return d, exit
+	}
+	old1 := member("old", passed)
+	old2 := member("old", passed)
+	empty := member("new", passed)
+
+	t.Run("two clusters", func(t *testing.T) {
+		d, exit := doctor(t, empty, old1, old2)
+		assert.Equal(t, "exit code", exit, cli.ExitFailure)
+		if len(d.Warnings) != 1 {
+			t.Fatalf("got the warnings %v, want one", d.Warnings)
+		}
+		assert.Equal(t, "code", d.Warnings[0].Code, "two_clusters")
+		assert.Contains(t, "text", d.Warnings[0].Text, "new at "+empty+"; old at "+old1+", "+old2)
+		assert.Contains(t, "summary", d.Summary, "different clusters")
+		assert.Equal(t, "the check has passed", slices.Contains(d.Passed, "two_clusters"), false)
+	})
+	t.Run("one cluster", func(t *testing.T) {
+		_, exit := doctor(t, old1, old2)
+		assert.Equal(t, "exit code", exit, cli.ExitOK)
+	})
+	t.Run("a node does not know the id yet", func(t *testing.T) {
+		_, exit := doctor(t, member("", passed), old1)
+		assert.Equal(t, "exit code", exit, cli.ExitOK)
+	})
+	t.Run("the cluster reports it already", func(t *testing.T) {
+		d, _ := doctor(t, member("recovered", `{"warnings":[{"code":"two_clusters"}]}`), old1)
+		assert.Equal(t, "warnings", len(d.Warnings), 1)
+	})
 }
