@@ -139,6 +139,9 @@ type Config struct {
 	// Supervisor is the program that runs this node, by default systemd. A warning about a node that is down gives advice
 	// that suits this program.
 	Supervisor supervisor.Kind
+	// JoinFlags complete the command that the Backoffice shows for adding a node. Each element is a flag with its value, quoted
+	// for a shell, and without secrets.
+	JoinFlags []string
 }
 
 func (c Config) withDefaults() Config {

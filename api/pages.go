@@ -33,6 +33,7 @@ func (s *Server) newBackoffice(cfg *Config) (*backoffice.Backoffice, error) {
 		PublicURL:   cfg.PublicURL,
 		SessionIdle: cfg.SessionIdle,
 		Supervisor:  cfg.Supervisor,
+		JoinFlags:   cfg.JoinFlags,
 		Now:         func() time.Time { return s.pipeline.Date() },
 	})
 }

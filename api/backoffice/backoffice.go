@@ -40,7 +40,9 @@ type Config struct {
 	SessionIdle time.Duration
 	// Supervisor is the program that runs the node. The advice that pages give about a node that is down depends on it.
 	Supervisor supervisor.Kind
-	Now        func() time.Time
+	// JoinFlags complete the command for adding a node, which begins with the node's id, its data directory and --join.
+	JoinFlags []string
+	Now       func() time.Time
 }
 
 // Backoffice serves the web pages of a node.

@@ -25,10 +25,8 @@ type clusterPage struct {
 	Nodes      []nodeRow
 	// Away are the nodes that do not respond.
 	Away []awayNode
-	// Join is the address of a responding node, through which a new node can join. It is "" if no node responds.
-	Join string
-	// NewID is a suggested id for a new node.
-	NewID string
+	// JoinCommand starts a new node that joins through a responding node. It is "" if no node responds.
+	JoinCommand string
 	// Leader is the leader's id, or "". Changes and backups need a leader.
 	Leader string
 	// Stopped is the id of this node if too few voters respond to elect a leader, and otherwise "".
@@ -88,15 +86,14 @@ func (v *visit) pageOf(c *types.Cluster) *clusterPage {
 		Says:   sayCluster(c),
 		Note:   noteCluster(c, v.b.cfg.Now().In(v.Zone)),
 		Leader: c.LeaderID,
-		NewID:  newNodeID(c.Nodes, c.RemovedNodeIDs...),
 	}
 	for i := range c.Nodes {
 		n := &c.Nodes[i]
 		p.Nodes = append(p.Nodes, rowOf(c, n))
 		if !n.Reachable {
 			p.Away = append(p.Away, awayNode{ID: n.ID, Advice: v.adviceFor(n), Removable: c.LeaderID != ""})
-		} else if p.Join == "" {
-			p.Join = n.RaftAddr
+		} else if p.JoinCommand == "" {
+			p.JoinCommand = joinCommand(newNodeID(c.Nodes, c.RemovedNodeIDs...), n.RaftAddr, v.b.cfg.JoinFlags)
 		}
 	}
 	if c.DeliveriesHeld {
@@ -171,6 +168,15 @@ func (v *visit) adviceFor(n *types.Node) supervisor.Advice {
 		httpURL = n.HTTPURL
 	}
 	return v.b.cfg.Supervisor.AdviceFor(n.RaftAddr, httpURL)
+}
+
+// joinCommand returns the command that starts a new node, with each of the further flags on a line of its own.
+func joinCommand(id, member string, flags []string) string {
+	if strings.HasPrefix(member, "[") { // a shell would take an IPv6 address for a pattern of file names
+		member = "'" + member + "'"
+	}
+	first := "syllecta server --node-id " + id + " --data-dir /var/lib/syllecta --join " + member
+	return strings.Join(append([]string{first}, flags...), " \\\n  ")
 }
 
 // newNodeID suggests the next id in the nodes' numbering: node4 after node1 to node3. It skips the ids of removed nodes,

@@ -92,6 +92,7 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build, ha
 	s.API.Metrics = registry
 	s.API.Version = build.Version
 	s.API.Supervisor = supervisor.Of(os.Getenv)
+	s.API.JoinFlags = joinFlags(&s)
 
 	server, err := prepare(&s, files)
 	if err != nil {
@@ -110,7 +111,7 @@ func Run(ctx context.Context, s settings.Node, log *slog.Logger, build Build, ha
 	s.Cluster.Secrets = func() map[string][]byte {
 		all := s.API.Vault.Digests()
 		inUse := tokens.current()
-		all["admin token"] = []byte(inUse.admin)
+		all["admin token"] = []byte(inUse.admin) // package cluster looks for this name
 		all["operator token"] = []byte(inUse.operator)
 		return all
 	}
