@@ -266,11 +266,12 @@ func (b *bootstrapState) beginContact(at string) {
 	}
 }
 
-// endSurvey notes that a search is complete, and forgets the obstacles at the addresses that it has not contacted.
+// endSurvey notes that a search is complete, and forgets the problems with the addresses that it has not contacted.
 func (b *bootstrapState) endSurvey(contacted map[string]bool) {
 	b.obstacles.keepOnly(contacted)
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	maps.DeleteFunc(b.rejectedPeers, func(at, _ string) bool { return !contacted[at] })
 	b.surveyed = true
 	b.lastSurvey = contacted
 }

@@ -249,12 +249,18 @@ func (m *membership) probeJoining(ctx context.Context, request JoinRequest) erro
 	return nil
 }
 
-// addMember adds a node to the cluster as a non-voter. It does nothing if the node is a member already.
+// addMember adds a node to the cluster as a non-voter, at the node's own request. It does nothing if the node is a member already.
 func (m *membership) addMember(ctx context.Context, request JoinRequest) error {
-	return m.change(ctx, func() error { return m.addUnlessMember(ctx, request) })
+	return m.change(ctx, func() error {
+		// An operator may have begun to add the node as a permanent non-voter.
+		if known := m.clusterView.directory().Member(string(request.NodeID)); known != nil && known.NonVoter {
+			request.NonVoter = true
+		}
+		return m.addUnlessMember(ctx, request)
+	})
 }
 
-// addUnlessMember is addMember for a caller that has called begin. Of several requests for one node, the first one counts.
+// addUnlessMember records a node, and adds it to raft's configuration. The caller has called begin.
 func (m *membership) addUnlessMember(ctx context.Context, request JoinRequest) error {
 	if err := m.checkJoin(request); err != nil { // the members or the feature level may have changed during the wait
 		return err

@@ -29,7 +29,11 @@ func TestOperatorsNonVoterStaysOne(t *testing.T) {
 	t.Run("behind another change", func(t *testing.T) {
 		n := more[0].node
 		release := assert.MustGet(leader.membership.begin(t.Context()))
-		time.AfterFunc(5*discoverRetry, release) // the node's own request would have time to line up
+		time.AfterFunc(5*discoverRetry, func() {
+			// A node of 0.14.0 that was bound by now would have lined up with a request for a vote.
+			assert.Equal(t, "the node is bound", n.membership.belongs(), false)
+			release()
+		})
 		_, err := leader.AddNode(t.Context(), n.cfg.RaftAddr, true)
 		assert.Must(t, err)
 		wantPermanentNonVoter(t, leader, n)
@@ -141,6 +145,26 @@ func TestObstaclesFollowAName(t *testing.T) {
 	waitFor(t, "a report of the first address", reportsOnly(hosts[1]))
 	setName(name, ips[0], ips[2])
 	waitFor(t, "a report of the second address alone", reportsOnly(hosts[2]))
+}
+
+func TestOnlyANewAddressHoldsABootstrapBack(t *testing.T) {
+	t.Parallel()
+	hosts := newHosts(t, 1, 3)
+	hosts[0].cfg.GossipAddr = "" // so that the node does not search by itself
+	hosts[0].cfg.Join = nil
+	hosts[0].cfg.BootstrapExpect = 0
+	m := hosts[0].start(t).membership
+	m.contactPeers(t.Context())
+	assert.MustEqual(t, "surveyed", m.bootstrap.hasSurveyed(), true)
+
+	m.bootstrap.addSeed(freeAddr(t))
+	interrupted, cancel := context.WithCancel(t.Context())
+	cancel()
+	m.contactPeers(interrupted)
+	assert.Equal(t, "surveyed before the new address has been contacted", m.bootstrap.hasSurveyed(), false)
+	m.contactPeers(t.Context())
+	m.contactPeers(interrupted)
+	assert.Equal(t, "surveyed during a later search", m.bootstrap.hasSurveyed(), true)
 }
 
 func TestMachinesAt(t *testing.T) {

@@ -108,6 +108,21 @@ func TestSimUncommittedRemoval(t *testing.T) {
 	}
 }
 
+// TestSimRemovalArrivesInTheLog checks that a node needs no response to its pings in order to learn of its removal.
+func TestSimRemovalArrivesInTheLog(t *testing.T) {
+	t.Parallel()
+	inSimulation(t, 3, 1, func(t *testing.T, c *simCluster) {
+		c.awaitRecordedMembers()
+		leader := c.healthyLeader()
+		leaving := c.others(leader)[0]
+		c.net.deafen(leaving.addr)
+		c.markRemoved(leader.process.Load(), leaving)
+		assert.Must(t, leader.process.Load().removeServer(t.Context(), leaving.id))
+		c.eventually(2*housekeepEvery, "knowledge of the removal", leaving.process.Load().removed.Load)
+		c.awaitEnd(leaving)
+	})
+}
+
 // TestSimOverruledRemoval has a leader fail with a removal that only its own log contains. The node that it wanted to remove later
 // has the longest log, and needs the former leader's vote.
 func TestSimOverruledRemoval(t *testing.T) {
@@ -164,7 +179,7 @@ func TestSimRemovedNodeCannotTakeOver(t *testing.T) {
 
 				voters := c.others(removed, leader)
 				if leaderIsLost { // and only the removed node could be elected
-					c.crash(leader)
+					c.net.setDown(leader.addr, true)
 					c.net.cut(voters[0].addr, voters[1].addr)
 					c.net.cut(voters[1].addr, voters[0].addr)
 				}
@@ -177,6 +192,7 @@ func TestSimRemovedNodeCannotTakeOver(t *testing.T) {
 				if !leaderIsLost {
 					assert.Equal(t, "the leader's term", n.raft.CurrentTerm(), term)
 				}
+				c.net.setDown(leader.addr, false)
 				c.crash(removed)
 				c.setNodes(c.others(removed))
 			})
@@ -196,5 +212,18 @@ func TestSimOverlappingJoinsOfOneID(t *testing.T) {
 		assert.Must(t, leader.checkJoin(first), leader.checkJoin(second))
 		assert.Must(t, leader.addMember(t.Context(), first))
 		wantRefused(t, leader.addMember(t.Context(), second), ReasonDifferentDisk)
+	})
+}
+
+// TestSimInterruptedNonVoterStaysOne has a node ask to join after an operator's request has only been recorded.
+func TestSimInterruptedNonVoterStaysOne(t *testing.T) {
+	t.Parallel()
+	inSimulation(t, 3, 1, func(t *testing.T, c *simCluster) {
+		leader := c.waitLeader().process.Load()
+		own := joinRequestOf(c.newcomer(3))
+		assert.Must(t, leader.commit(t.Context(), fsm.AddMember{NodeID: string(own.NodeID), DiskID: own.DiskID, NonVoter: true}))
+		assert.Must(t, leader.addMember(t.Context(), own))
+		time.Sleep(2 * leader.cfg.PromoteAfter)
+		assert.Equal(t, "Voter", leader.memberStatus(own.NodeID).Voter, false)
 	})
 }

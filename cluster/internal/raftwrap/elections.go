@@ -94,7 +94,8 @@ func (t *Transport) asVoter(candidate []byte) []byte {
 // checkCandidate rejects this node's own request for a vote, unless its log lists this node as a voter.
 //
 // Raft (1.8.0) checks that before an ordinary election, but not when a leader has asked for one. If that request arrives after the
-// node's removal, the node campaigns until it ends, and asVoter would let it win. But a leader always counts itself as a voter.
+// node's removal, the node campaigns until it ends, and asVoter would let it win. It would then confirm reads with one voter
+// too few, because it counts itself. Nodes before 0.15.0 lack this check, but end within seconds of their removal.
 func (t *Transport) checkCandidate(self raft.RPCHeader) error {
 	if r := t.raft.Load(); r != nil && !slices.Contains(voterIDs(r), raft.ServerID(self.ID)) {
 		return errNoVoter

@@ -99,7 +99,7 @@ func (m *Removals) latest() raft.Configuration {
 
 // Includes reports whether a node is in raft's configuration, or has left it by a change that is not known to be committed.
 func (m *Removals) Includes(id raft.ServerID) bool {
-	// Raft changes these three values in the opposite order, so a race can only delay a removal.
+	// Raft changes these three values in the opposite order. So a change that arrives meanwhile does not look committed.
 	committed := committedIndex(m.running())
 	if isMember(m.latest(), id) {
 		return true

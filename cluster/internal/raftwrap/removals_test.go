@@ -40,21 +40,31 @@ func TestOnlyTheLastRemovalMayBeUncommitted(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				removals, node := startFromSnapshot(t, configurationOf("a", "b", "c", "d"), c.atStart)
-				defer node.Shutdown()
-				assert.Must(t, removals.StoreLogs(c.received))
-				assert.Equal(t, "c may be needed", removals.Includes("c"), true)
-				assert.Equal(t, "the last change removes d", removals.last.Load().removes("d"), c.wantD)
-				assert.Equal(t, "a node that left before the snapshot may be needed", removals.Includes("e"), false)
+				removals, leader := startFromSnapshot(t, configurationOf("a", "b", "c", "d"), c.atStart)
+				if c.received != nil {
+					request := &raft.AppendEntriesRequest{
+						RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax},
+						Term:      1, PrevLogEntry: c.received[0].Index - 1, PrevLogTerm: 1, Entries: c.received,
+					}
+					var response raft.AppendEntriesResponse
+					assert.Must(t, leader.AppendEntries("a", "a", request, &response))
+					assert.MustEqual(t, "the entries were accepted", response.Success, true)
+				}
+				assert.Equal(t, "includes c", removals.Includes("c"), true)
+				assert.Equal(t, "includes d", removals.Includes("d"), c.wantD)
+				assert.Equal(t, "includes a node that left before the snapshot", removals.Includes("e"), false)
 			})
 		})
 	}
 }
 
-// startFromSnapshot starts the raft of node "a" from a snapshot at index 1, and the entries that follow it.
-func startFromSnapshot(t *testing.T, members raft.Configuration, entries []*raft.Log) (removals *Removals, node *raft.Raft) {
+// startFromSnapshot starts the raft of node "a" from a snapshot at index 1, and the entries that follow it. It also returns the
+// transport of a peer.
+func startFromSnapshot(t *testing.T, members raft.Configuration, entries []*raft.Log) (*Removals, raft.Transport) {
 	t.Helper()
 	_, transport := raft.NewInmemTransport("a")
+	_, peer := raft.NewInmemTransport("b")
+	peer.Connect("a", transport)
 	snapshots := raft.NewInmemSnapshotStore()
 	sink, err := snapshots.Create(raft.SnapshotVersionMax, 1, 1, members, 1, transport)
 	assert.Must(t, err)
@@ -67,8 +77,10 @@ func startFromSnapshot(t *testing.T, members raft.Configuration, entries []*raft
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = "a"
 	cfg.LogOutput = io.Discard
-	removals = NewRemovals(store, members, func() *raft.Raft { return node })
+	var node *raft.Raft
+	removals := NewRemovals(store, members, func() *raft.Raft { return node })
 	node, err = raft.NewRaft(cfg, &raft.MockFSM{}, removals, store, snapshots, transport)
 	assert.Must(t, err)
-	return removals, node
+	t.Cleanup(func() { node.Shutdown() })
+	return removals, peer
 }

@@ -144,7 +144,8 @@ The node's ID cannot be reused. To add the machine again, move its data director
 node a new ID.
 
 The cluster rejects a removal that would leave too few healthy voters. With --force, the node is
-removed anyway, and the cluster cannot acknowledge writes until enough voters are back.`,
+removed anyway, and the cluster cannot acknowledge writes until enough voters are back. The node
+keeps running until then.`,
 		Example: `  syllecta cluster remove node3 --dry-run
 
   # If the dry run shows what you expect:
