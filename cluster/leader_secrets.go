@@ -8,9 +8,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Only the leader uses the admin token and the key-encryption keys, so a node that lacks them works well until it is elected.
-// It then transfers leadership to a voter that lacks less. All nodes rank each other in the same order, so these transfers
-// alone cannot form a circle. The type retreats keeps them from forming one with the transfers for a slow or full node.
+// Only the leader accepts webhooks and changes the cluster. So a node without the key-encryption keys or the admin token works
+// well until it is elected. It then transfers leadership to a voter that lacks less. All nodes rank each other in the same order,
+// so these transfers never undo each other. The type retreats keeps them from alternating with those for a slow or full node.
 
 // adminTokenName is the key of the admin token in Config.Secrets.
 const adminTokenName = "admin token"
@@ -39,7 +39,7 @@ func compareMissingSecrets(a, b *Facts) int {
 	)
 }
 
-// withMostSecrets returns those of the voters that no other of them excels in secrets. Any other successor would have to
+// withMostSecrets returns those of the voters that lack the fewest secrets. Any other successor would have to
 // transfer leadership again.
 func (w *capacityWatch) withMostSecrets(voters []raft.Server) []raft.Server {
 	facts := make([]Facts, len(voters))
@@ -66,16 +66,25 @@ func (w *capacityWatch) withMoreSecrets() (better []raft.Server) {
 			continue
 		}
 		available := !h.reply.Draining && w.peers.nodeStatus(s).Healthy
-		if available && h.reply.Facts.Room.shortage() == noShortage && w.retreats.mayLeadAgain(&h.reply) {
+		// If both nodes save their votes too slowly, any node may win the election, and would have to try again.
+		if w.votesLate(w.peers.flushes.report()) && w.votesLate(h.reply.Facts.Flushes) {
+			continue
+		}
+		if available && h.reply.Facts.Room.shortage() == noShortage && w.retreats.mayLeadAgain(&h.reply, new(w.peers.introduce())) {
 			better = append(better, s)
 		}
 	}
 	return better
 }
 
-// retreats counts how often each voter has transferred leadership to this node while that voter was slow or full. Such a voter
-// may have secrets that this node lacks, but would only give leadership back. A full leader gives way to any node, and so does a
-// slow leader of 0.14.0 or older.
+// votesLate reports whether saving a vote takes longer than a candidate may wait, which is up to twice the election timeout.
+func (w *capacityWatch) votesLate(flushes flushReport) bool {
+	return flushesPerVote*flushes.Mean > 2*w.cfg.electionTimeout()
+}
+
+// retreats counts how often each voter has transferred leadership to this node while it was slower or fuller than this node. Such
+// a voter may have secrets that this node lacks, but would only transfer leadership back. A full leader ignores its successor's
+// secrets, and so does a slow leader of 0.14.0 or older.
 type retreats map[raft.ServerID]retreat
 
 // retreat is the count for one process of a voter. A restart begins a new count, because it may bring more capacity or a newer
@@ -92,8 +101,9 @@ func (r retreats) of(voter *PingReply) retreat {
 	return retreat{startedAtMs: voter.Facts.StartedAtMs}
 }
 
-// noteTransfer is called when leadership was transferred to this node. The parameter holds the status of the other voters.
-func (r retreats) noteTransfer(voters []peerStatus) {
+// noteTransfer is called when leadership was transferred to this node. The parameters are the status of this node and of the
+// other voters.
+func (r retreats) noteTransfer(own PingReply, voters []peerStatus) {
 	if len(voters) == 0 {
 		return
 	}
@@ -101,7 +111,7 @@ func (r retreats) noteTransfer(voters []peerStatus) {
 		return cmp.Compare(a.reply.Facts.LeaderSinceMs, b.reply.Facts.LeaderSinceMs)
 	}
 	predecessor := slices.MaxFunc(voters, byLastTerm).reply
-	if isSlowOrNearlyFull(&predecessor) {
+	if isWorseOff(&predecessor, &own) {
 		count := r.of(&predecessor)
 		count.times++
 		r[predecessor.ID] = count
@@ -110,20 +120,24 @@ func (r retreats) noteTransfer(voters []peerStatus) {
 
 // mayLeadAgain reports whether this node may transfer leadership to the voter for the sake of its secrets. A voter that has
 // retreated once must have recovered. If it retreats again, its trouble probably comes with the role of leader.
-func (r retreats) mayLeadAgain(voter *PingReply) bool {
+func (r retreats) mayLeadAgain(voter, own *PingReply) bool {
 	switch r.of(voter).times {
 	case 0:
 		return true
 	case 1:
-		return !isSlowOrNearlyFull(voter)
+		return !isWorseOff(voter, own)
 	default:
 		return false
 	}
 }
 
-func isSlowOrNearlyFull(r *PingReply) bool {
-	flushes := r.Facts.Flushes
-	isSlow := flushes.Mean > slowFlush
-	isErratic := flushes.SlowTime >= minSlowTime
-	return isSlow || isErratic || !hasAmpleCapacity(r)
+// isWorseOff reports whether a voter, as the leader, might transfer leadership to this node because it is slow or full. It errs
+// towards yes, because a wrong no lets leadership alternate.
+func isWorseOff(voter, own *PingReply) bool {
+	theirs := voter.Facts.Flushes
+	ours := own.Facts.Flushes
+	isSlow := theirs.Mean > slowFlush || theirs.SlowTime >= minSlowTime
+	isSlower := theirs.Mean > 2*ours.Mean || theirs.SlowTime > 2*ours.SlowTime
+	isFuller := !hasAmpleCapacity(voter) && hasAmpleCapacity(own)
+	return (isSlow && isSlower) || isFuller
 }

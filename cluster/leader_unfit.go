@@ -32,7 +32,7 @@ type relief struct {
 // other voters could do, and a leader with a slow disk delays every write. So such a leader transfers leadership.
 func (w *capacityWatch) transferWhenUnfit(ctx context.Context) {
 	if l := w.leadership; l.transport.Planned(l.raft.CurrentTerm()) {
-		w.retreats.noteTransfer(w.peers.fresh())
+		w.retreats.noteTransfer(w.peers.introduce(), w.peers.fresh())
 	}
 	ticker := time.NewTicker(pingEvery)
 	defer ticker.Stop()

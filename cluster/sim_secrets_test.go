@@ -208,6 +208,41 @@ func TestSimEachTransferToANodeWithoutSecretsIsUndone(t *testing.T) {
 	})
 }
 
+// TestSimTransferAmongEqualsIsUndone checks that an operator's transfer does not count against a node that is no worse off than
+// its successor.
+func TestSimTransferAmongEqualsIsUndone(t *testing.T) {
+	t.Parallel()
+	for name, burden := range map[string]func(*simCluster){
+		"all are nearly full": func(c *simCluster) { useMemory(72, c.nodes...) },
+		"all are slow":        func(c *simCluster) { setFlush(110*time.Millisecond, c.nodes...) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSecrets(t, []simSecrets{allSecrets, noSecrets, noSecrets}, func(_ *testing.T, c *simCluster, nodes []*simNode) {
+				burden(c)
+				defer c.load(1, time.Second)()
+				time.Sleep(simSlowDiskCure)
+				c.transferTo(nodes[1])
+				c.eventually(simSettled, "return of leadership", func() bool { return c.leader(c.nodes...) == nodes[0] })
+			})
+		})
+	}
+}
+
+// TestSimNoTransferForSecretsOnVerySlowDisks checks that claims go on if a transfer would cause a series of elections.
+func TestSimNoTransferForSecretsOnVerySlowDisks(t *testing.T) {
+	t.Parallel()
+	withSecrets(t, []simSecrets{noSecrets, noSecrets, noSecrets}, func(_ *testing.T, c *simCluster, nodes []*simNode) {
+		c.setFlushes(300 * time.Millisecond)
+		defer c.load(1, time.Second)()
+		time.Sleep(simSlowDiskCure)
+		allSecrets.giveTo(nodes[2])
+		c.wantLeaderToStay(simSettled)
+
+		c.setFlushes(simUsualFlush)
+		c.eventually(simSettled, "transfer", func() bool { return c.leader(c.nodes...) == nodes[2] })
+	})
+}
+
 func TestSimSlowLeaderKeepsTheSecrets(t *testing.T) {
 	t.Parallel()
 	const slow = 200 * time.Millisecond

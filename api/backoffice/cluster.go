@@ -27,6 +27,8 @@ type clusterPage struct {
 	Away []awayNode
 	// JoinCommand starts a new node that joins through a responding node. It is "" if no node responds.
 	JoinCommand string
+	// JoinsLocally says that JoinCommand names a loopback address.
+	JoinsLocally bool
 	// Leader is the leader's id, or "". Changes and backups need a leader.
 	Leader string
 	// Stopped is the id of this node if too few voters respond to elect a leader, and otherwise "".
@@ -94,6 +96,7 @@ func (v *visit) pageOf(c *types.Cluster) *clusterPage {
 			p.Away = append(p.Away, awayNode{ID: n.ID, Advice: v.adviceFor(n), Removable: c.LeaderID != ""})
 		} else if p.JoinCommand == "" {
 			p.JoinCommand = joinCommand(newNodeID(c.Nodes, c.RemovedNodeIDs...), n.RaftAddr, v.b.cfg.JoinFlags)
+			p.JoinsLocally = isLoopback(n.RaftAddr)
 		}
 	}
 	if c.DeliveriesHeld {
@@ -177,6 +180,11 @@ func joinCommand(id, member string, flags []string) string {
 	}
 	first := "syllecta server --node-id " + id + " --data-dir /var/lib/syllecta --join " + member
 	return strings.Join(append([]string{first}, flags...), " \\\n  ")
+}
+
+func isLoopback(hostPort string) bool {
+	host, _, _ := net.SplitHostPort(hostPort) // the node has checked its address
+	return host == "localhost" || net.ParseIP(host).IsLoopback()
 }
 
 // newNodeID suggests the next id in the nodes' numbering: node4 after node1 to node3. It skips the ids of removed nodes,

@@ -14,6 +14,9 @@ import (
 // Holders of the read-only operator token see the result, so it contains no secret and no path of this machine.
 func joinFlags(s *settings.Node) []string {
 	flags := []string{`--http-addr "${IP:?}:4000"`, `--raft-addr "$IP:4100"`, `--gossip-addr "$IP:4200"`}
+	if isBehindLocalProxy(s) { // any other address would need a certificate
+		flags[0] = `--http-advertise "${URL:?set it to the URL of the proxy in front of this node}"`
+	}
 
 	// The files have the names that `syllecta install` gives them.
 	for _, file := range []struct{ flag, name, own string }{
@@ -42,6 +45,12 @@ func joinFlags(s *settings.Node) []string {
 	return append(flags, equalSettingFlags(s)...)
 }
 
+// isBehindLocalProxy reports whether a node serves plain HTTP on loopback, but advertises an address with TLS.
+func isBehindLocalProxy(s *settings.Node) bool {
+	terminatesTLS := s.HTTPCertFile != ""
+	return !terminatesTLS && !s.AllowPublicPlaintext && strings.HasPrefix(s.Cluster.HTTPURL, "https://")
+}
+
 // equalSettingFlags returns a flag for each setting that must be equal on all nodes, unless the setting has its default.
 func equalSettingFlags(s *settings.Node) (flags []string) {
 	for _, changed := range s.Changed {
@@ -51,7 +60,7 @@ func equalSettingFlags(s *settings.Node) (flags []string) {
 		switch {
 		case !mustBeEqual:
 		case name == "callback-proxy": // its URL may contain credentials, and may differ between zones
-			flags = append(flags, `--callback-proxy "${CALLBACK_PROXY:?set it to the URL of the proxy}"`)
+			flags = append(flags, `--callback-proxy "${CALLBACK_PROXY:?set it to the proxy URL, without a password}"`)
 		case value == "true":
 			flags = append(flags, "--"+name)
 		default:

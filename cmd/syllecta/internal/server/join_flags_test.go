@@ -28,9 +28,19 @@ func TestJoinFlags(t *testing.T) {
 		"a setting must match":  {"SYLLECTA_RAFT_MULTIPLIER=2", "--raft-multiplier 2"},
 		"a value needs quoting": {"SYLLECTA_PUBLIC_URL=https://[fd00::1]", "--public-url 'https://[fd00::1]'"},
 		"a password stays private": {
-			"SYLLECTA_CALLBACK_PROXY=http://ann:secret@proxy:3128", `--callback-proxy "${CALLBACK_PROXY:?set it to the URL of the proxy}"`,
+			"SYLLECTA_CALLBACK_PROXY=http://ann:secret@proxy:3128", `--callback-proxy "${CALLBACK_PROXY:?set it to the proxy URL, without a password}"`,
 		},
 	} {
 		t.Run(name, func(t *testing.T) { assert.Equal(t, "flags", joinFlagsOf(t, c.variable), c.want) })
 	}
+}
+
+// TestJoinFlagsBehindALocalProxy checks that the new node keeps HTTP on loopback, where it needs no certificate.
+func TestJoinFlagsBehindALocalProxy(t *testing.T) {
+	t.Parallel()
+	s, err := settings.Load(new(pflag.FlagSet), []string{"SYLLECTA_DATA_DIR=data", "SYLLECTA_HTTP_ADVERTISE=https://node1.example"}, "")
+	assert.Must(t, err)
+	flags := strings.Join(joinFlags(&s), " ")
+	assert.Contains(t, "flags", flags, `--http-advertise "${URL:?`)
+	assert.Lacks(t, "flags", flags, "--http-addr")
 }
