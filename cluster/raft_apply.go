@@ -231,6 +231,10 @@ func (a *applier) replace(m *fsm.Machine, rows *snapstore.Rows, epoch uint64) (o
 		a.staleness.replaced(m.Index())
 		a.uncommitted = restored
 	}
+	// Raft (1.8.0) installs a leader's snapshot even if it is older than the state, for example after a lost response.
+	if a.applied.rewind(m.Index()) {
+		a.staleness.replaced(m.Index())
+	}
 	a.snapshots.Loaded()
 	a.machine = m
 	a.digests = digestLog{from: m.Index()}

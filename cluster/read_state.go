@@ -429,12 +429,13 @@ func (s *State) queuedEvents() (queued int) {
 	return queued
 }
 
-// broadcastIndex is a number that only grows, and for which goroutines can wait. mu guards the fields. Call init before any
+// broadcastIndex is a number for which goroutines can wait. Only rewind lowers it. mu guards the fields. Call init before any
 // other method.
 type broadcastIndex struct {
-	mu    sync.Mutex
-	value uint64
-	grown chan struct{} // closed and replaced when value grows
+	mu          sync.Mutex
+	value       uint64
+	grown       chan struct{} // closed and replaced when value grows
+	rewoundFrom uint64        // the highest value that rewind has replaced
 }
 
 func (b *broadcastIndex) init() { b.grown = make(chan struct{}) }
@@ -455,6 +456,25 @@ func (b *broadcastIndex) advance(to uint64) {
 	}
 }
 
+// rewind lowers the value, and reports whether it was higher.
+func (b *broadcastIndex) rewind(to uint64) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if to >= b.value {
+		return false
+	}
+	b.rewoundFrom = max(b.rewoundFrom, b.value)
+	b.value = to
+	return true
+}
+
+// lost returns the value that rewind has replaced, unless the index has reached that value again.
+func (b *broadcastIndex) lost() (value uint64, ok bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.rewoundFrom, b.value < b.rewoundFrom
+}
+
 // wait returns nil if the value has reached target. Otherwise it returns a channel that is closed when the value next grows.
 func (b *broadcastIndex) wait(target uint64) <-chan struct{} {
 	b.mu.Lock()
@@ -468,7 +488,7 @@ func (b *broadcastIndex) wait(target uint64) <-chan struct{} {
 // Staleness describes a read that did not ask the leader. It says how far out of date the state may have been.
 type Staleness struct {
 	// Known is false before the node's first contact with a leader. It is also false while the node has a state that was
-	// restored from a backup and may never be committed.
+	// restored from a backup and may never be committed, and for a moment after a snapshot has replaced a newer state.
 	Known bool
 	// Max bounds the staleness: the state includes every write that was acknowledged more than Max ago.
 	Max time.Duration
@@ -489,11 +509,11 @@ type staleness struct {
 	reached bool       // asOf was set at least once
 	// restored is the log index of a state that was restored from a backup. It is reset to 0 when a later entry shows that
 	// the cluster continues from that state. No such entry arrives if the leader that restored the state was cut off from
-	// the other nodes.
+	// the other nodes. A snapshot that was older than the state is treated in the same way.
 	restored uint64
 }
 
-// replaced notes that this node's state was replaced by a state that was restored from a backup.
+// replaced notes that this node's state was replaced by a restored backup, or by an older snapshot.
 func (s *staleness) replaced(index uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

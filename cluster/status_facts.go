@@ -56,9 +56,9 @@ type Facts struct {
 	// ScrubDueMs is when the node begins, or began, a scrub, which removes erased data from its files. It is 0 when the
 	// scrub is done.
 	ScrubDueMs int64
-	// WantedIndex is the index of the log entry that the scrub is waiting for, or 0. The scrub has to drop old entries from
-	// the log, which is possible only once a newer entry exists. If a quiet cluster produces no such entry, the leader sees
-	// this field and commits an empty one.
+	// WantedIndex is the index of the log entry that the node is waiting for, or 0. For example, a scrub has to drop old entries
+	// from the log, which is possible only once a newer entry exists. If a quiet cluster produces no such entry, the leader
+	// sees this field and commits an empty one.
 	WantedIndex uint64
 	Standing    Standing
 	// Rivals lists the running nodes that this node has seen on the other side of a recovery: in the cluster from which its

@@ -74,6 +74,8 @@
 //     (cluster/snapshot.go, openSnapshots: TestOlderSnapshotIsNeverOffered, TestEveryByteOfTheMetadata)
 //   - The files of an unfinished snapshot stay after a crash, and after a failed write (orDiscard in cluster/internal/snapstore/store.go).
 //     (cluster/snapshot.go, openSnapshots: TestUnfinishedSnapshotsAreRemoved, TestSnapshotWithoutSpace)
+//   - A follower installs a snapshot that is older than its state, and applies the later entries again only with a new commit.
+//     (cluster/raft_apply.go, replace: TestSimSnapshotBehindTheState)
 //   - NewRaft does not return why the state machine rejected a snapshot.
 //     (cluster/raft_apply.go, restoreErr: no test)
 //
