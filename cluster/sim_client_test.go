@@ -77,8 +77,9 @@ func simShort(t fsm.Token) string { return fmt.Sprint(binary.BigEndian.Uint64(t[
 
 // simHistory is what all clients of a simulation saw.
 type simHistory struct {
-	mu  sync.Mutex
-	ops []*simOp
+	mu      sync.Mutex
+	ops     []*simOp
+	batches []simBatch // their calls are in ops, too
 	// The one operator's successful backups, and all attempts to restore the latest of them.
 	backups, restores []simOp
 }
@@ -206,6 +207,8 @@ func (k *simClient) run(ctx context.Context) {
 // act makes one call, or several if they fail.
 func (k *simClient) act(key string) {
 	switch p := k.random.IntN(100); {
+	case p < 8:
+		k.batch(key)
 	case p < 40:
 		k.claim(key, fmt.Sprintf("client %d.%d", k.number, simUnique.Add(1)))
 	case p < 65 && len(k.held) > 0:

@@ -41,6 +41,7 @@ func (h *simHistory) check(t *testing.T, j *simJournal) {
 	places := j.places()
 	h.checkRefused(t, places)
 	h.checkAcknowledged(t, places)
+	h.checkBatches(t, places)
 	h.checkFences(t)
 	h.checkRestores(t, j)
 	h.checkLinearizable(t, j, places)

@@ -1,6 +1,7 @@
 package propose
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sort"
@@ -15,8 +16,12 @@ type Call struct {
 	Command fsm.Command
 	// Wait is how long a Claim may wait on the leader if it finds a live lock. Waiting claims are served in order of
 	// arrival. The wait ends when the claim is granted, the record is completed, the leader changes, or this time has
-	// passed. Wait is capped at MaxWait; 0 means no wait.
+	// passed. It also ends before it would use up a lease that another call of the proposal has got: see
+	// Proposer.shortenWaits. Wait is capped at MaxWait; 0 means no wait.
 	Wait time.Duration
+	// StopWaiting, once it is closed, ends the waits of the whole proposal. Unlike the end of the context, that lets each call
+	// return its result. It may be nil.
+	StopWaiting <-chan struct{}
 	// Patient says that the caller of a Claim may not retry. Under overload, such a claim waits longer before it is rejected.
 	Patient bool
 }
@@ -46,6 +51,10 @@ type proposal struct {
 	waits     bool   // some of the calls may wait for a lock; never changes
 	level     uint32 // the feature level that the calls require; never changes
 
+	// Proposer.awaitWaiters listens to these channels, which never change. Both are nil unless a call may wait.
+	stopWaiting <-chan struct{} // see Call.StopWaiting
+	shortened   chan struct{}   // signals that a wait ends earlier; nil for a single call, too
+
 	// A proposal with a single call uses these fields, which saves three allocations.
 	one       [1]*pendingCall
 	oneCall   pendingCall
@@ -62,7 +71,7 @@ type pendingCall struct {
 	frame    []byte       // the encoded command
 
 	waitUntil time.Time   // when a claim stops waiting for the lock; zero if it may not wait
-	last      *fsm.Result // the InProgress result that made the claim wait most recently
+	last      *fsm.Result // the InProgress result that made the claim wait most recently, with the lock's latest lease
 	inFlight  int         // how many batches contain the call and have no known outcome yet
 	waiting   bool        // the last result was InProgress, and the call waits for the lock
 	queued    bool        // the call is in the waitQueue of its key
@@ -107,10 +116,14 @@ func newProposal(calls []Call, now time.Time) (*proposal, error) {
 		if _, ok := c.Command.(fsm.Claim); ok && c.Wait > 0 {
 			call.waitUntil = now.Add(min(c.Wait, MaxWait))
 			p.waits = true
+			p.stopWaiting = cmp.Or(p.stopWaiting, c.StopWaiting)
 		}
 		p.calls[i] = call
 		p.bytes += len(call.frame)
 		p.level = max(p.level, fsm.RequiredLevel(c.Command))
+	}
+	if p.waits && len(calls) > 1 {
+		p.shortened = make(chan struct{}, 1)
 	}
 	p.lane = laneOf(p.calls)
 	return p, nil

@@ -120,6 +120,23 @@ func (w *waitQueues) retryLater(id fsm.RecordID) {
 	}
 }
 
+// wakeOwner moves a waiting claim of the owner that has just got a key's lock to the front, and schedules it for the next entry.
+// That claim gets the same lock. It repeats a claim whose response may never arrive, for example because a follower has frozen.
+func (w *waitQueues) wakeOwner(id fsm.RecordID, owner string) {
+	q := w.byKey[id]
+	if q == nil {
+		return
+	}
+	i := slices.IndexFunc(q.calls, func(c *pendingCall) bool { return c.owner() == owner })
+	if i < 0 {
+		return
+	}
+	repeated := q.calls[i]
+	copy(q.calls[1:], q.calls[:i])
+	q.calls[0] = repeated
+	w.retryLater(id)
+}
+
 // takeDue removes up to `limit` keys from w.due and returns them. The first waiting claim of each must be proposed again.
 func (w *waitQueues) takeDue(limit int) []fsm.RecordID {
 	n := min(limit, len(w.due))
@@ -142,6 +159,11 @@ func (w *waitQueues) watchLease(id fsm.RecordID, leaseEndMs int64) {
 	}
 	if q.timer != nil {
 		q.timer.Stop()
+	}
+	if q.leaseEndMs != leaseEndMs {
+		for _, c := range q.calls {
+			c.last.LeaseEndMs = leaseEndMs // a claim reports it when its wait ends
+		}
 	}
 	q.leaseEndMs = leaseEndMs
 	q.timer = nil
