@@ -28,7 +28,7 @@ type BatchResults struct {
 	Ignored *IgnoredFields `json:"ignored,omitzero"`
 }
 
-// OperationResult is the response that the operation would get as a request of its own. Exactly one of its fields is set.
+// OperationResult is the response to one operation of a batch. Exactly one of its fields is set.
 type OperationResult struct {
 	_ struct{} `oneOf:"fields"`
 

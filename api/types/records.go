@@ -373,7 +373,7 @@ type ClaimBatchResult struct {
 	Ignored *IgnoredFields `json:"ignored,omitzero"`
 }
 
-// BatchResult is the response to one claim of a batch. It is the response that the claim would get as a request of its own.
+// BatchResult is the response to one claim of a batch. It has the fields of the response to a single claim.
 type BatchResult struct {
 	_ struct{} `oneOf:"fields"`
 

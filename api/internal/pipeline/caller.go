@@ -42,6 +42,8 @@ type Caller struct {
 	resend Resend
 	// forwarded says that another node has forwarded this request, and has proved that with a signed ticket.
 	forwarded bool
+	// noWait says that the forwarding node has sent noWaitHeader.
+	noWait bool
 	// overflow says that the connection exceeds the connection limit. It is closed after the response.
 	overflow bool
 	// nodeFull says that the overflow is due to the limit on all connections, and not only to the limit for one address.
@@ -124,4 +126,13 @@ func (c *Caller) NoteCause(err error) { c.err = err }
 // relay takes a request to a leader that is another node: it redirects the client, or calls Caller.forward.
 type relay interface {
 	toLeader(ctx context.Context, leader cluster.Peer) (attemptResult, error)
+}
+
+// LimitWait returns how long a claim may wait for a lock if its client asks for that duration, and a channel that ends the wait
+// when this node begins to drain.
+func (c *Caller) LimitWait(asked time.Duration) (wait time.Duration, stop <-chan struct{}) {
+	if asked == 0 || c.noWait {
+		return 0, nil
+	}
+	return asked, c.s.draining.Done()
 }

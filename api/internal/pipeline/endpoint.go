@@ -48,6 +48,7 @@ func (e Endpoint[R]) Waiting(d time.Duration) Endpoint[R] {
 	serve := e.serve
 	e.serve = func(x *exchange, req R) (Success, error) {
 		x.AllowWait(d)
+		x.endsOnDrain = true
 		return serve(x, req)
 	}
 	return e

@@ -184,15 +184,18 @@ func (x *exchange) writeNotes() {
 	}
 }
 
-// deadline returns the handler's context. The parameter `wait` is how long a claim may wait for a lock. The context ends
-// after the sum of the request timeout and `wait`. If the request may wait, the context also ends when the server drains. A
-// stream has no overall deadline, because each of its parts has its own.
+// deadline returns the handler's context. The parameter `wait` is how long the request may wait, as a claim does for a lock. The
+// context ends after the sum of the request timeout and `wait`. A stream has no overall deadline, because each of its parts has
+// its own.
+//
+// A drain ends the context only for an endpoint that is [Endpoint.Waiting]. A claim may be getting a lock, which would be left
+// without a holder, so only its wait ends: see [Caller.LimitWait].
 func (x *exchange) deadline(wait time.Duration) (context.Context, context.CancelFunc) {
 	if x.route.Stream {
 		return context.WithCancel(x.r.Context())
 	}
 	ctx, cancel := x.within(max(x.s.cfg.RequestTimeout, x.route.Timeout) + wait)
-	if wait == 0 {
+	if !x.endsOnDrain {
 		return ctx, cancel
 	}
 	stop := context.AfterFunc(x.s.draining, cancel)
@@ -214,6 +217,9 @@ const (
 	// have applied it. For the individual operations of a batch, the leader writes those errors, so the leader has to be
 	// told.
 	ambiguousHeader = "Syllecta-Doubt"
+	// noWaitHeader says that the forwarding node is shutting down, so the request's claims must not wait for locks. Leaders
+	// before 0.15.0 ignore it.
+	noWaitHeader = "Syllecta-No-Wait"
 	// linkTenantHeader has the public id of a sign-in link's tenant, when a node forwards a request of that link's session.
 	linkTenantHeader = "Syllecta-Link-Tenant"
 	// calledURLHeader has the URL that a provider has called, when a node forwards the request.

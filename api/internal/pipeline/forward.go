@@ -82,6 +82,10 @@ type forwarding struct {
 	// If the field watched is true, the attempt is cancelled as soon as another node becomes the leader, because a leader
 	// that hangs may never respond.
 	watched bool
+	// mayWait says that the request has claims that may wait for a lock. Such a request is watched, too. If this node begins
+	// to drain, it cancels the attempt, and repeats the request with noWaitHeader. The claims keep their owners, so the second
+	// response reports the locks that the first attempt has got.
+	mayWait bool
 	// The function fields copies the client's header fields into the forwarded request. It is nil if there are no fields to
 	// copy.
 	fields func(to http.Header)
@@ -159,8 +163,23 @@ func (c *Caller) logForwardError() {
 	}
 }
 
-// errDeposed ends a request to a node that no longer leads.
-var errDeposed = errors.New("the leader has changed")
+// These errors end an attempt that is watched.
+var (
+	errDeposed  = errors.New("the leader has changed")
+	errDraining = errors.New("this node is shutting down, so its claims stop waiting")
+)
+
+// whyGiveUp returns why this node stops waiting for the response to a watched attempt, or nil.
+func (c *Caller) whyGiveUp(req *http.Request, leader cluster.Peer, mayWait bool) error {
+	if now, known := c.node.Leader(); known && now.ID != leader.ID {
+		return errDeposed
+	}
+	waits := mayWait && req.Header[noWaitHeader] == nil
+	if waits && c.s.draining.Err() != nil {
+		return errDraining
+	}
+	return nil
+}
 
 // roundTrip sends a request to the leader and returns its response, with the body still to be read.
 func (c *Caller) roundTrip(req *http.Request, leader cluster.Peer, f *forwarding) (*http.Response, error) {
@@ -171,19 +190,19 @@ func (c *Caller) roundTrip(req *http.Request, leader cluster.Peer, f *forwarding
 		return c.s.forwarder.RoundTrip(req)
 	}
 
-	// The response and the timer race to set the flag `over`. The timer tries only if it sees that another node leads. If
-	// the timer wins, it cancels the request.
+	// The response and the timer race to set the flag `over`. The timer tries only if it has a reason to give up. If the timer
+	// wins, it cancels the request.
+	mayWait := f.mayWait
 	ctx, cancel := context.WithCancelCause(req.Context())
 	var over atomic.Bool
 	var watch *time.Timer
 	watch = time.AfterFunc(time.Hour, func() {
-		now, known := c.node.Leader()
-		switch {
+		switch reason := c.whyGiveUp(req, leader, mayWait); {
 		case over.Load():
-		case !known || now.ID == leader.ID:
+		case reason == nil:
 			watch.Reset(leaderCheckEvery)
 		case over.CompareAndSwap(false, true):
-			cancel(errDeposed)
+			cancel(reason)
 		}
 	})
 	watch.Reset(leaderCheckEvery)
@@ -191,7 +210,8 @@ func (c *Caller) roundTrip(req *http.Request, leader cluster.Peer, f *forwarding
 	resp, err := c.s.forwarder.RoundTrip(req.WithContext(ctx))
 	if !over.CompareAndSwap(false, true) && err == nil { // the response came too late
 		resp.Body.Close()
-		err = errDeposed
+		<-ctx.Done()
+		err = context.Cause(ctx)
 	}
 	if err != nil {
 		cancel(nil)
@@ -220,6 +240,9 @@ func (c *Caller) forwardedRequest(ctx context.Context, leader cluster.Peer, f *f
 	req.Header[requestIDHeader] = []string{c.id}
 	if c.distrustsRefusal() {
 		req.Header[ambiguousHeader] = []string{"1"}
+	}
+	if f.mayWait && c.s.draining.Err() != nil {
+		req.Header[noWaitHeader] = []string{"1"}
 	}
 	if c.principal.role == RoleTenant && c.principal.link != "" {
 		req.Header[linkTenantHeader] = []string{c.principal.tenant.PublicID}

@@ -44,6 +44,7 @@ var unforwardedFields = append([]string{
 func (x *exchange) toLeader(ctx context.Context, leader cluster.Peer) (attemptResult, error) {
 	stream := x.route.Stream
 	f := forwarding{message: x.message(), fields: x.copyFields, watched: x.resend.ifUnapplied()}
+	f.mayWait = x.wait > 0 && !x.endsOnDrain
 	if stream {
 		f.stream = x.streamBody
 		f.watched = true // a stream has no deadline that would end the attempt

@@ -35,6 +35,8 @@ type Request struct {
 	ignored codec.IgnoredNames
 	// The field `wait` is how long the request may wait for a record's lock, in addition to the request timeout.
 	wait time.Duration
+	// endsOnDrain is set for an endpoint that is [Endpoint.Waiting].
+	endsOnDrain bool
 	// operations is how many operations or claims a batch has.
 	operations int
 

@@ -211,6 +211,7 @@ func (x *exchange) admitTicket(text, query string) *problem.Problem {
 		x.forwarded = true
 		x.forwardedFor = x.r.Header.Get(clientAddressHeader)
 		x.setRequestID(use.forwardID)
+		x.noWait = x.r.Header[noWaitHeader] != nil
 		x.inheritAge()
 	}
 	if p := x.admitHolder(&t); p != nil {

@@ -75,8 +75,10 @@ func (req *request) decodePart(part codec.Part, l limits, op *types.Operation) (
 	}
 }
 
-// runBatch runs a batch of claims, saves, renewals and releases. Each operation returns the same result as it would in a separate
-// request, up to a total of 8 MiB of saved bodies. The request is safe to retry.
+// runBatch runs a batch of claims, saves, renewals and releases. Each operation has its own result, and the response holds up to
+// 8 MiB of saved bodies. The request is safe to retry. Once it has been granted a lock or has renewed one, its claims wait for
+// other locks only until half of that lease has passed. For example, a batch that gets one key for two seconds responds
+// after one second, even if another claim may wait for five.
 func runBatch(ctx context.Context, req *request, in types.Batch) (*types.BatchResults, error) {
 	req.http.InheritDoubt()
 	req.limitParts()

@@ -51,8 +51,9 @@ func (c *caller) claimCall(in *types.Claim, l limits, suffix string, token fsm.T
 	if in.TTLSeconds != 0 {
 		cmd.TTLMs = in.TTLSeconds * 1_000
 	}
+	wait, stop := c.LimitWait(waitOf(in))
 	// A caller that retries names an owner, as all client libraries do.
-	return cluster.Call{Command: cmd, Wait: waitOf(in), Patient: in.Owner == ""}
+	return cluster.Call{Command: cmd, Wait: wait, StopWaiting: stop, Patient: in.Owner == ""}
 }
 
 // defaultStatus is saved if a result has no status.
