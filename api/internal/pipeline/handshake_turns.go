@@ -23,22 +23,29 @@ func newHandshakeTurns() handshakeTurns { return make(handshakeTurns, runtime.GO
 // takeTurns changes a configuration, so that its handshakes wait for their turns. Use it only with a turnListener.
 func takeTurns(config *tls.Config) {
 	getConfig := config.GetConfigForClient
+	getCertificate := config.GetCertificate
 	config.GetConfigForClient = func(hello *tls.ClientHelloInfo) (forClient *tls.Config, err error) {
 		if getConfig != nil {
 			if forClient, err = getConfig(hello); err != nil {
 				return nil, err
 			}
 		}
-		return forClient, hello.Conn.(*turnConn).awaitTurn()
+		conn := hello.Conn.(*turnConn)
+		// getCertificate may wait for a file system that hangs, so it must not run during a turn.
+		if getCertificate != nil && forClient == nil {
+			conn.certificate, conn.certificateErr = getCertificate(hello)
+		}
+		return forClient, conn.awaitTurn()
 	}
 
 	// If TLS 1.3 asks the client for another key share, the first turn ends before the signature.
-	if getCertificate := config.GetCertificate; getCertificate != nil {
+	if getCertificate != nil {
 		config.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
-			if err := hello.Conn.(*turnConn).awaitTurn(); err != nil {
+			conn := hello.Conn.(*turnConn)
+			if err := conn.awaitTurn(); err != nil {
 				return nil, err
 			}
-			return getCertificate(hello)
+			return conn.certificate, conn.certificateErr
 		}
 	}
 }
@@ -64,6 +71,10 @@ type turnConn struct {
 	in      io.Reader // Conn, or a peerWatch that reads from it
 	turns   handshakeTurns
 	hasTurn atomic.Bool
+
+	// These are the results of the configuration's GetCertificate, which is called before the first turn.
+	certificate    *tls.Certificate
+	certificateErr error
 }
 
 // awaitTurn waits until the handshake may compute. It fails whenever a read would: if the client leaves, the read deadline

@@ -72,7 +72,13 @@ type turnSite struct {
 	listener *pipeListener
 	signer   *slowSigner
 	client   *tls.Config
+
+	// fileSystemHangs makes GetCertificate take hangTime.
+	fileSystemHangs atomic.Bool
 }
+
+// hangTime is longer than a handshake may take.
+const hangTime = time.Minute
 
 func withTurnSite(t *testing.T, test func(t *testing.T, s *turnSite)) {
 	example := httptest.NewTLSServer(nil)
@@ -86,7 +92,12 @@ func withTurnSite(t *testing.T, test func(t *testing.T, s *turnSite)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &turnSite{signer: signer, client: &tls.Config{RootCAs: roots, ServerName: "example.com"}}
 		s.Server = bareServer(t, func(c *Config) {
-			c.TLS = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &pair, nil }}
+			c.TLS = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) {
+				if s.fileSystemHangs.Load() {
+					time.Sleep(hangTime)
+				}
+				return &pair, nil
+			}}
 		})
 		s.handshakes = make(handshakeTurns, 2)
 		s.listener = &pipeListener{pending: make(chan net.Conn, 1)}
@@ -214,6 +225,22 @@ func TestStalledClientHoldsNoTurn(t *testing.T) {
 		began := time.Now()
 		assert.Must(t, s.shake(s.listener.dial()))
 		assert.Equal(t, "the time of a handshake", time.Since(began), signatureTime)
+	})
+}
+
+func TestHandshakeThatWaitsForTheCertificateHoldsNoTurn(t *testing.T) {
+	t.Parallel()
+	withEachHandshake(t, func(t *testing.T, s *turnSite) {
+		s.fileSystemHangs.Store(true)
+		for range cap(s.handshakes) {
+			go s.shake(s.listener.dial())
+		}
+		synctest.Wait()
+		s.fileSystemHangs.Store(false)
+		began := time.Now()
+		assert.Equal(t, "the handshake's error", s.shake(s.listener.dial()), nil)
+		assert.Equal(t, "the time of the handshake", time.Since(began), signatureTime)
+		time.Sleep(hangTime)
 	})
 }
 

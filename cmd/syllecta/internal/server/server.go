@@ -365,14 +365,15 @@ func forwardRoots(caFile string) (*x509.CertPool, error) {
 }
 
 // onDemand holds a value that is loaded from files. It needs no goroutine, because it checks the files for changes only when
-// a caller asks for the value, at most once per filesCheckedEvery. If several callers find a check due at the same time, the
-// caller that updates the field `checked` reloads the files. The other callers use the present value.
+// a caller asks for the value, at most once per filesCheckedEvery. While one caller checks the files, the other callers use
+// the present value. So a file system that hangs blocks only that one caller.
 type onDemand[T any] struct {
 	files *cluster.Reloaded[T]
 	what  string // names the files in the log
 	log   *slog.Logger
 
-	checked atomic.Int64 // when the files were last checked, in Unix nanoseconds
+	checked  atomic.Int64 // when the files were last checked, in Unix nanoseconds
+	checking sync.Mutex   // held by the caller of current that checks the files; never waited for
 }
 
 // current returns the latest valid value. It is safe for concurrent use.
@@ -381,7 +382,8 @@ func (o *onDemand[T]) current() T {
 	now := time.Now().UnixNano()
 	// A wall clock that was set back must not delay the next check.
 	due := now-last >= int64(filesCheckedEvery) || now < last
-	if due && o.checked.CompareAndSwap(last, now) {
+	if due && o.checked.CompareAndSwap(last, now) && o.checking.TryLock() {
+		defer o.checking.Unlock()
 		o.reload()
 	}
 	return o.files.Current()

@@ -89,6 +89,42 @@ func TestHTTPCertificateReloads(t *testing.T) {
 	}
 }
 
+func TestHangingFileSystemDelaysOnlyOneCaller(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "http.pem")
+	hangs := make(chan struct{}, 1)
+	recovered := make(chan struct{})
+	files, err := cluster.NewReloaded(func() (string, error) {
+		content, err := os.ReadFile(path)
+		if errors.Is(err, os.ErrNotExist) {
+			return "old", nil
+		}
+		hangs <- struct{}{}
+		<-recovered
+		return string(content), err
+	}, path)
+	assert.Must(t, err)
+	kept := &onDemand[string]{files: files, log: slog.New(slog.DiscardHandler)}
+	call := func() <-chan string {
+		kept.checked.Add(-int64(filesCheckedEvery)) // as if the time had passed
+		value := make(chan string, 1)
+		go func() { value <- kept.current() }()
+		return value
+	}
+
+	write(t, path, "new")
+	first := call()
+	<-hangs
+	select {
+	case value := <-call():
+		assert.Equal(t, "the second caller's value", value, "old")
+	case <-time.After(30 * time.Second):
+		t.Error("the second caller waits for the file system, too")
+	}
+	close(recovered)
+	assert.Equal(t, "the first caller's value", <-first, "new")
+}
+
 func TestSecureHTTP(t *testing.T) {
 	t.Parallel()
 	var log strings.Builder
