@@ -38,8 +38,9 @@ var adviceByCode = map[string]string{
 	"internal":     "Retry as for `outcome_unknown`. To find the cause, search the node logs for the `requestId`.",
 	"no_leader": "Retry after `retryAfterMs`, or try another node. If the error persists, run `syllecta cluster " +
 		"status`.",
-	"busy":             "Retry after `retryAfterMs`, with fewer concurrent requests.",
-	"redirect_expired": "Resend the request to its original URL.",
+	"busy": "Retry after `retryAfterMs`, with fewer concurrent requests.",
+	"redirect_expired": "Resend the request to its original URL. If your HTTP client retries by itself, an earlier attempt " +
+		"may have succeeded, so treat this error like a lost response.",
 	"no_kek":           "Configure the key-encryption keys on the node.",
 	"source_not_ready": "Add a secret to the source.",
 	"verifier_unavailable": "Retry later. If the error persists, check that the nodes can download the provider's signing " +

@@ -376,6 +376,7 @@ func (u *usedTickets) forgetExpired(now time.Time) {
 // period returns how many whole spans of ticketLife have passed between 1970 and issuedMs.
 func period(issuedMs int64) int64 { return issuedMs / ticketLife.Milliseconds() }
 
-// redirectAdvice tells a client what to do if the address of a redirect is not valid any more.
+// redirectAdvice tells a client what to do if the address of a redirect is not valid any more. A client that has lost a
+// response repeats its request at that address, so the text must not deny that the request was applied.
 const redirectAdvice = "a redirect URL is valid for one request within 10 s; send the request to the original URL " +
-	"again; nothing was changed"
+	"again; this attempt changed nothing, but an earlier one may have succeeded"

@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // TestTicketIsUsedOnce: who sees a redirect's Location cannot repeat the request.
@@ -23,6 +24,24 @@ func TestTicketIsUsedOnce(t *testing.T) {
 	}
 	if w := apitest.Call(t, p.LeaderAPI, "POST", location, body); w.Code != 503 {
 		t.Errorf("the second time: %d %s", w.Code, w.Body)
+	}
+}
+
+// A client that has lost the response repeats its request at the redirect's URL, although the request was applied.
+func TestUsedTicketDoesNotDenyTheFirstAttempt(t *testing.T) {
+	t.Parallel()
+	for name, pause := range map[string]time.Duration{"at once": 0, "after the ticket has expired": time.Minute} {
+		t.Run(name, func(t *testing.T) {
+			p := apitest.NewPair(t, api.FollowersRedirect)
+			body := `{"scope":"s","key":"k","body":"paid"}`
+			location := p.Redirected(t, "PUT", "/v1/record", body, apitest.AsTenant(p.Key))
+			assert.MustEqual(t, "the first attempt's status", apitest.Call(t, p.LeaderAPI, "PUT", location, body).Code, 200)
+
+			p.Leader.Advance(pause)
+			refusal := apitest.WantProblem(t, apitest.Call(t, p.LeaderAPI, "PUT", location, body), problem.RedirectExpired)
+			assert.Lacks(t, "the refusal", refusal, "nothing was changed")
+			assert.Contains(t, "the refusal", refusal, "an earlier one may have succeeded")
+		})
 	}
 }
 
