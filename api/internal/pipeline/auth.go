@@ -101,9 +101,23 @@ func (t adminToken) matches(presented string) bool {
 	return subtle.ConstantTimeCompare(hash[:], t.hash[:]) == 1 && t.set
 }
 
-// refusedKey returns the same problem whether an API key is missing, malformed, unknown or revoked.
+// refusedKey returns the same problem whether an API key is unknown or revoked.
 func refusedKey() *problem.Problem {
 	return problem.InvalidAPIKey.New("send a valid key as Authorization: Bearer ck_…")
+}
+
+// explainRefusedKey replaces the problem p if the Authorization header or its secret is malformed. It judges only the form,
+// so the response never tells whether the cluster knows a secret, for example as its admin token.
+func explainRefusedKey(p *problem.Problem, secret string, fault bearerFault) *problem.Problem {
+	switch {
+	case fault != "":
+		return problem.InvalidAPIKey.New("%s; send the API key as Authorization: Bearer ck_…", fault)
+	case !apikey.WellFormed(secret):
+		return problem.InvalidAPIKey.New("the value after Bearer does not have the form of an API key, which begins with %s, "+
+			"has %d characters and ends with a checksum; copy the whole key again", apikey.Prefix, apikey.Bytes)
+	default:
+		return p
+	}
 }
 
 // authenticate refuses a request whose client does not have the route's role.
@@ -164,7 +178,7 @@ func (x *exchange) identifyByAny(throttled bool) *problem.Problem {
 			return p
 		}
 	}
-	secret, present := bearer(x.r.Header)
+	secret, fault := parseBearer(x.r.Header)
 	known := x.s.tokens.Load()
 	if known.operator.set && known.operator.matches(secret) {
 		x.principal = principal{role: RoleOperator}
@@ -172,9 +186,12 @@ func (x *exchange) identifyByAny(throttled bool) *problem.Problem {
 	}
 	adminOnClientRoute := x.route.Role == RoleClient && known.admin.matches(secret)
 	if x.route.Role == RoleAdmin || adminOnClientRoute {
-		return x.identifyAdmin(secret, present)
+		return x.identifyAdmin(secret, fault)
 	}
-	return x.identifyTenant(x.r.Context(), secret, throttled)
+	if p := x.identifyTenant(x.r.Context(), secret, throttled); p != nil {
+		return explainRefusedKey(p, secret, fault)
+	}
+	return nil
 }
 
 // identifyProvider requires no credentials from a provider of webhooks. But if the request claims to be forwarded by another
@@ -189,7 +206,7 @@ func (x *exchange) identifyProvider() *problem.Problem {
 	return nil
 }
 
-func (x *exchange) identifyAdmin(secret string, present bool) *problem.Problem {
+func (x *exchange) identifyAdmin(secret string, fault bearerFault) *problem.Problem {
 	if x.s.tokens.Load().admin.matches(secret) {
 		x.principal = principal{role: RoleAdmin}
 		return nil
@@ -198,12 +215,12 @@ func (x *exchange) identifyAdmin(secret string, present bool) *problem.Problem {
 	if key := dir.KeyByHash(x.s.hashKey(dir, secret)); key != nil && key.Good(x.ClusterMs()) {
 		return problem.Forbidden.New("the admin API requires the admin token, not a tenant's API key")
 	}
-	if present {
+	if fault == "" {
 		// The command line of every release searches for this phrase.
 		return problem.InvalidAPIKey.New("the cluster does not know this admin token; check SYLLECTA_ADMIN_TOKEN_FILE")
 	}
-	return problem.InvalidAPIKey.New("send the admin token as Authorization: Bearer …, directly to this address: many clients drop the " +
-		"header when they follow a redirect")
+	return problem.InvalidAPIKey.New("%s; send the admin token as Authorization: Bearer …, directly to this address: many clients "+
+		"drop the header when they follow a redirect", fault)
 }
 
 // identifyTenant looks the API key up. It computes one HMAC even for malformed credentials, so that the response time
@@ -277,18 +294,37 @@ func KeyNamed(dir *fsm.Directory, id fsm.TenantID, publicID string) *fsm.APIKey 
 	return nil
 }
 
-// bearer returns the credentials of the one Authorization header (RFC 6750): "Bearer", one space, and a token.
-func bearer(h http.Header) (string, bool) {
+// bearerFault tells the client what is wrong with the form of its Authorization header. It never quotes the header, because
+// any part of it may be a secret. It is "" for a well-formed header.
+type bearerFault string
+
+// parseBearer returns the credentials of the one Authorization header (RFC 6750): "Bearer", one space, and a token.
+func parseBearer(h http.Header) (string, bearerFault) {
 	values := h["Authorization"]
-	if len(values) != 1 {
-		return "", false
+	if len(values) == 0 {
+		return "", "the Authorization header is missing"
 	}
-	scheme, token, ok := strings.Cut(values[0], " ")
+	if len(values) > 1 {
+		return "", "the request has more than one Authorization header"
+	}
+	scheme, token, _ := strings.Cut(values[0], " ")
 	token = input.Trim(token)
-	if !ok || !strings.EqualFold(scheme, "Bearer") || token == "" || strings.ContainsAny(token, " \t,") {
-		return "", false
+	switch {
+	case !strings.EqualFold(scheme, "Bearer"):
+		return "", "the Authorization header does not begin with Bearer and a space"
+	case token == "":
+		return "", "the Authorization header has nothing after Bearer"
+	case strings.ContainsAny(token, " \t,"):
+		return "", "the Authorization header has more than one value after Bearer"
+	default:
+		return token, ""
 	}
-	return token, true
+}
+
+// bearer returns the credentials of the Authorization header, and reports whether that header is well-formed.
+func bearer(h http.Header) (string, bool) {
+	token, fault := parseBearer(h)
+	return token, fault == ""
 }
 
 // authorize refuses a client that may not use the route. It applies alike to clients with a token, a ticket or a session.

@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestAPIKeys(t *testing.T) {
@@ -36,25 +37,57 @@ func TestAPIKeys(t *testing.T) {
 	if got := get(apitest.AsTenant(key)); got != "" {
 		t.Fatalf("a good key: %s", got)
 	}
-	missing := get()
-	for name, headers := range map[string][]string{
-		"unknown":     {apitest.AsTenant(unknown)},
-		"revoked":     {apitest.AsTenant(revoked)},
-		"malformed":   {apitest.AsTenant(key[:len(key)-1])},
-		"checksum":    {apitest.AsTenant(key[:len(key)-1] + "!")},
-		"admin":       {apitest.AsAdmin},
-		"basic":       {"Authorization: Basic " + key},
-		"twice":       {apitest.AsTenant(key), apitest.AsTenant(key)},
-		"empty":       {"Authorization: "},
-		"long":        {apitest.AsTenant(strings.Repeat("k", 10_000))},
-		"other field": {"X-Api-Key: " + key},
+	forUnknown := get(apitest.AsTenant(unknown))
+	assert.Contains(t, "the response to an unknown key", forUnknown, `"send a valid key as Authorization: Bearer ck_…"`)
+	assert.Equal(t, "the response to a revoked key", get(apitest.AsTenant(revoked)), forUnknown)
+
+	// Equal responses show that the node neither repeats the secret nor recognizes it.
+	forMalformed := get(apitest.AsTenant("<API_KEY>"))
+	assert.Contains(t, "the response to a placeholder", forMalformed, "does not have the form of an API key")
+	for name, secret := range map[string]string{
+		"a cut-off key":    key[:len(key)-1],
+		"a wrong checksum": key[:len(key)-1] + "!",
+		"a quoted key":     `"` + key + `"`,
+		"a long text":      strings.Repeat("k", 10_000),
+		"the admin token":  fakenode.AdminToken,
 	} {
-		if got := get(headers...); got != missing {
-			t.Errorf("%s: the answer tells more than for a missing key:\n%s\n%s", name, got, missing)
-		}
+		assert.Equal(t, "the response to "+name, get(apitest.AsTenant(secret)), forMalformed)
 	}
 	if n.Asked != 0 {
 		t.Error("a leader asked itself for a key")
+	}
+}
+
+func TestRefusalNamesTheFaultOfTheHeader(t *testing.T) {
+	t.Parallel()
+	n, key := fakenode.New(t, "n1")
+	unknown, _ := apikey.New(bytes.NewReader(bytes.Repeat([]byte("abcdefghij"), 100)))
+	for name, c := range map[string]struct{ headers, want string }{
+		"no header":      {"X-Api-Key: SECRET", "the Authorization header is missing"},
+		"two headers":    {"Authorization: Bearer SECRET\nAuthorization: Bearer SECRET", "more than one Authorization header"},
+		"empty":          {"Authorization: ", "does not begin with Bearer and a space"},
+		"no scheme":      {"Authorization: SECRET", "does not begin with Bearer and a space"},
+		"another scheme": {"Authorization: Basic SECRET", "does not begin with Bearer and a space"},
+		"a colon":        {"Authorization: Bearer: SECRET", "does not begin with Bearer and a space"},
+		"no secret":      {"Authorization: Bearer", "has nothing after Bearer"},
+		"Bearer twice":   {"Authorization: Bearer Bearer SECRET", "has more than one value after Bearer"},
+		"a list":         {"Authorization: Bearer SECRET,SECRET", "has more than one value after Bearer"},
+	} {
+		for _, target := range []string{"/v1/record?scope=s&key=k", "/v1/usage", "/v1/admin/status"} {
+			t.Run(name+" at "+target, func(t *testing.T) {
+				s := apitest.NewServer(t, n, nil)
+				refusalOf := func(secret string) string {
+					headers := strings.Split(strings.ReplaceAll(c.headers, "SECRET", secret), "\n")
+					w := apitest.Call(t, s, "GET", target, "", headers...)
+					refusal := apitest.WantProblem(t, w, problem.InvalidAPIKey)
+					return strings.Replace(refusal, w.Header().Get(apitest.RequestIDHeader), "", 1)
+				}
+				forUnknown := refusalOf(unknown)
+				assert.Contains(t, "the refusal", forUnknown, c.want)
+				assert.Equal(t, "the refusal of a valid key", refusalOf(key), forUnknown)
+				assert.Equal(t, "the refusal of the admin token", refusalOf(fakenode.AdminToken), forUnknown)
+			})
+		}
 	}
 }
 

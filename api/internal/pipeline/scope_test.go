@@ -209,8 +209,9 @@ func TestExpiredKeys(t *testing.T) {
 		t.Fatal(got)
 	}
 	n.Advance(time.Millisecond)
+	unknownKey, _ := apikey.New(bytes.NewReader(bytes.Repeat([]byte("abcdefghij"), 100)))
 	for _, target := range []string{record, admin} {
-		unknown := get("Authorization: Bearer ck_x", target)
+		unknown := get(apitest.AsTenant(unknownKey), target)
 		if got := get(apitest.AsTenant(key), target); got != asExpired(unknown) {
 			t.Errorf("%s\nexpired: %s\nunknown: %s", target, got, unknown)
 		}
