@@ -29,6 +29,9 @@ const (
 	maxLease      = 24 * time.Hour
 	// saveTimeout limits how long the middleware holds a response back while it saves that response.
 	saveTimeout = 10 * time.Second
+	// maxRetryAfter limits the wait that a 503 asks of the service's customers. The cluster may ask for much longer, as when a
+	// quota is used up. But an admin can end that at any moment, and many HTTP clients sleep for as long as they are told.
+	maxRetryAfter = 5 * time.Second
 )
 
 // Config configures the middleware. Scope and Principal are required.
@@ -423,7 +426,7 @@ func (m *middleware) refuseBody(w http.ResponseWriter, err error) {
 
 // postpone sends a problem with Retry-After.
 func (m *middleware) postpone(w http.ResponseWriter, status int, retryAfter time.Duration, detail string) {
-	setRetryAfter(w, retryAfter)
+	setRetryAfter(w, min(retryAfter, maxRetryAfter))
 	m.refuse(w, status, detail)
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // These tests cover what is special to net/http. The cases that all languages share are in test/clients.
@@ -278,6 +279,31 @@ func TestFailOpenIsOnlyForOutages(t *testing.T) {
 			}
 			expect(t, protect(t, c, Config{}, created), post("/", ""), "503")
 			expect(t, protect(t, c, Config{FailOpen: true}, created), post("/", ""), tt.want)
+		})
+	}
+}
+
+func TestCustomersWaitAFewSecondsAtMost(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		code         string
+		retryAfterMs int
+		want         string
+	}{
+		{"usage_limit_exceeded", 86_400_000, "5"},
+		{"rate_limited", 3_600_000, "5"},
+		{"rate_limited", 1500, "2"},
+	} {
+		t.Run(fmt.Sprint(tt.code, " for ", tt.retryAfterMs, " ms"), func(t *testing.T) {
+			cluster := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+				w.WriteHeader(http.StatusTooManyRequests)
+				fmt.Fprintf(w, `{"title":"refused","code":%q,"retryAfterMs":%d}`, tt.code, tt.retryAfterMs)
+			}))
+			defer cluster.Close()
+			c, err := client.New(client.WithServers(cluster.URL), client.WithAPIKey("key"), client.WithoutRetries())
+			assert.Must(t, err)
+			response := expect(t, protect(t, c, Config{}, created), post("/", ""), "503")
+			assert.Equal(t, "Retry-After", response.Header.Get("Retry-After"), tt.want)
 		})
 	}
 }

@@ -152,6 +152,33 @@ describe("the middleware", { concurrency: true }, () => {
       }
     })
 
+    describe(`${name}: when the quota is used up`, () => {
+      async function refusal(retryAfterMs: number): Promise<{ response: Response; reported: unknown }> {
+        const problem = { title: "Used up", code: "usage_limit_exceeded", retryAfterMs }
+        const client = new Syllecta({ fetch: async () => Response.json(problem, { status: 429 }) })
+        let reported: unknown
+        const url = await serve(mustNotRun, { onError: (error) => (reported = error) }, client)
+        const response = await post(url, newKey())
+        assert.equal(response.status, 503)
+        return { response, reported }
+      }
+
+      test("customers wait a few seconds at most", async () => {
+        assert.equal((await refusal(86_400_000)).response.headers.get("retry-after"), "5")
+        assert.equal((await refusal(1500)).response.headers.get("retry-after"), "2")
+      })
+
+      test("the service learns the whole wait", async () => {
+        const { reported } = await refusal(86_400_000)
+        assert.equal((reported as { retryAfterMs: number }).retryAfterMs, 86_400_000)
+      })
+
+      test("a retry is not told that its first attempt failed", async () => {
+        const { response } = await refusal(1000)
+        assert.match(await response.text(), /This attempt was not processed/)
+      })
+    })
+
     test(`${name}: no handler runs without a principal`, async () => {
       assert.equal((await post(await serve(newKey, { principal: () => "" }), newKey())).status, 500)
     })

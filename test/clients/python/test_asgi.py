@@ -27,6 +27,7 @@ from syllecta import Reentrant, current_lock
 from syllecta._canonical import HEAD_BYTES, Canonical
 from syllecta.asgi import IdempotencyMiddleware
 from test_adapters import post, responding
+from test_transport import Scripted
 
 MIB = 1 << 20
 TEXT = b"receipt " * 200
@@ -70,6 +71,23 @@ class MiddlewareTest(ClusterTest):
         for case in cases:
             self.setUp()
             yield case
+
+
+class UsedUpQuota(Scripted):
+    def refusal(self, wait_ms: int) -> httpx.Response:
+        server, _ = self.serve(lambda _: (429, {"code": "usage_limit_exceeded", "retryAfterMs": wait_ms}, {}))
+        app = IdempotencyMiddleware(responding(b"paid"), self.client(server), scope="s", principal=lambda _: "ann")
+        with self.assertLogs("syllecta"):
+            response = asyncio.run(send(app))
+        self.assertEqual(response.status_code, 503)
+        return response
+
+    def test_customers_wait_a_few_seconds_at_most(self) -> None:
+        self.assertEqual(self.refusal(86_400_000).headers["retry-after"], "5")
+        self.assertEqual(self.refusal(1500).headers["retry-after"], "2")
+
+    def test_a_retry_is_not_told_that_its_first_attempt_failed(self) -> None:
+        self.assertIn("this attempt was not processed", self.refusal(1000).text)
 
 
 class ReleaseStatuses(MiddlewareTest):

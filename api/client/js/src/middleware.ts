@@ -14,6 +14,11 @@ import { warn } from "./warn.js"
 const maxScopeBytes = 128
 /** How often a request claims if the record changes between each claim and the next read. */
 const maxClaims = 3
+/**
+ * The longest wait that a 503 asks of the service's customers. The cluster may ask for much longer, as when a quota is used up.
+ * But an admin can end that at any moment, and many HTTP clients sleep for as long as they are told.
+ */
+const maxRetryAfterMs = 5000
 const draftURL = "https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/"
 
 /** The recorders of the keys that a request holds, by scope and key. Middleware that is mounted twice finds the outer one here. */
@@ -242,7 +247,9 @@ export class Gate<Req extends object> {
       trace.beginWork()
       return {}
     }
-    return this.#problem(503, "Idempotency-Key cannot be checked", "The request was not processed. Retry it later.", { retryAfterMs: error.retryAfterMs })
+    const retryAfterMs = Math.min(error.retryAfterMs ?? 0, maxRetryAfterMs)
+    const detail = "This attempt was not processed. Retry it later with the same key."
+    return this.#problem(503, "Idempotency-Key cannot be checked", detail, { retryAfterMs })
   }
 
   readonly #report = (error: unknown) => {

@@ -29,6 +29,9 @@ __all__ = ["IdempotencyMiddleware"]
 DRAFT_URL = "https://datatracker.ietf.org/doc/draft-ietf-httpapi-idempotency-key-header/"
 MAX_KEY_BYTES = 255
 MAX_CLAIMS = 4  # of one request, while equal requests with other fingerprints come and go
+# The longest wait that a response asks of the service's customers. The cluster may ask for much longer, as when a quota is used up.
+# But an admin can end that at any moment, and many HTTP clients sleep for as long as they are told.
+_MAX_RETRY_AFTER_SECONDS = 5
 
 _QUOTED_KEY = re.compile(rb'"((?:[^"\\]|\\["\\])*)"')
 _HELD = "syllecta.held"  # in the ASGI scope: the records that the middleware around this one holds for the request
@@ -127,7 +130,7 @@ class IdempotencyMiddleware:
             log.warning("cannot claim a key in scope %s: %s", self._scope, error)
             if self._fails_open(error):
                 return False
-            await self._problem(send, 503, "cannot check the Idempotency-Key, so the request was not processed; try again later", error)
+            await self._problem(send, 503, "cannot check the Idempotency-Key, so this attempt was not processed; retry with the same key", error)
         return True
 
     def _fails_open(self, error: SyllectaError) -> bool:
@@ -198,7 +201,8 @@ class IdempotencyMiddleware:
     async def _problem(self, send: Send, status: int, detail: str, retry: SyllectaError | None = None, code: str | None = None) -> None:
         headers = {"content-type": "application/problem+json"}
         if retry:
-            headers["retry-after"] = str(max(math.ceil(retry.retry_after), 1))
+            seconds = min(retry.retry_after, _MAX_RETRY_AFTER_SECONDS)
+            headers["retry-after"] = str(max(math.ceil(seconds), 1))
         problem = _json.join({"type": self._docs_url, "title": HTTPStatus(status).phrase, "status": status, "detail": detail, "code": code})
         await _respond(send, status, headers, problem)
 

@@ -466,6 +466,21 @@ func TestWebSocket(t *testing.T) {
 	g.counted(passed, 101)
 }
 
+func TestUsedUpQuotaDelaysCustomersOnlyBriefly(t *testing.T) {
+	t.Parallel()
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "2160000")
+		w.WriteHeader(http.StatusTooManyRequests)
+		io.WriteString(w, `{"title":"Used up","code":"usage_limit_exceeded","retryAfterMs":86400000}`)
+	}))
+	t.Cleanup(node.Close)
+	g := newRig(t, func(http.ResponseWriter, *http.Request) {}, func(*Config) {}, func(g *rig) {
+		g.client = assert.MustGet(client.New(client.WithServers(node.URL), client.WithAPIKey("key")))
+	})
+	header, _ := g.want(503, "POST /", "paid", user, key)
+	assert.Equal(t, "Retry-After", header.Get("Retry-After"), "5")
+}
+
 func TestFailOpen(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
