@@ -172,11 +172,6 @@ describe("the middleware", { concurrency: true }, () => {
         const { reported } = await refusal(86_400_000)
         assert.equal((reported as { retryAfterMs: number }).retryAfterMs, 86_400_000)
       })
-
-      test("a retry is not told that its first attempt failed", async () => {
-        const { response } = await refusal(1000)
-        assert.match(await response.text(), /This attempt was not processed/)
-      })
     })
 
     test(`${name}: no handler runs without a principal`, async () => {

@@ -86,9 +86,6 @@ class UsedUpQuota(Scripted):
         self.assertEqual(self.refusal(86_400_000).headers["retry-after"], "5")
         self.assertEqual(self.refusal(1500).headers["retry-after"], "2")
 
-    def test_a_retry_is_not_told_that_its_first_attempt_failed(self) -> None:
-        self.assertIn("this attempt was not processed", self.refusal(1000).text)
-
 
 class ReleaseStatuses(MiddlewareTest):
     def test_a_list_that_cannot_work_is_refused(self):

@@ -248,8 +248,7 @@ export class Gate<Req extends object> {
       return {}
     }
     const retryAfterMs = Math.min(error.retryAfterMs ?? 0, maxRetryAfterMs)
-    const detail = "This attempt was not processed. Retry it later with the same key."
-    return this.#problem(503, "Idempotency-Key cannot be checked", detail, { retryAfterMs })
+    return this.#problem(503, "Idempotency-Key cannot be checked", "The request was not processed. Retry it later.", { retryAfterMs })
   }
 
   readonly #report = (error: unknown) => {

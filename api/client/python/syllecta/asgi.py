@@ -130,7 +130,7 @@ class IdempotencyMiddleware:
             log.warning("cannot claim a key in scope %s: %s", self._scope, error)
             if self._fails_open(error):
                 return False
-            await self._problem(send, 503, "cannot check the Idempotency-Key, so this attempt was not processed; retry with the same key", error)
+            await self._problem(send, 503, "cannot check the Idempotency-Key, so the request was not processed; try again later", error)
         return True
 
     def _fails_open(self, error: SyllectaError) -> bool:
