@@ -54,7 +54,7 @@ func claimRecord(ctx context.Context, req *request, in types.Claim) (*types.Clai
 }
 
 // claimRecords claims several keys in one request. Each claim has its own result, and the response holds up to 8 MiB of saved
-// bodies. Once the request has been granted a lock, its claims wait for other locks only until half of that lease has passed.
+// bodies. Once the request has been granted a lock, its claims wait for other locks only until half of that lock's leaseMs has passed.
 // A claim never waits for a lock that its own request was granted.
 func claimRecords(ctx context.Context, req *request, in types.ClaimBatch) (*types.ClaimBatchResult, error) {
 	out, err := req.claimAll(ctx, in.Records)

@@ -19,7 +19,11 @@ func (p *Proposer) deliver(b *batch, at Receipt, results []fsm.Result) {
 		c.inFlight--
 		waiterLeft := c.waiting && c.proposal.abandoned
 		p.deliverCall(c, results[i], at, now)
-		if waiterLeft && results[i].Outcome == fsm.Granted && !b.sharesGrant(c, results) {
+		if !waiterLeft || results[i].Outcome != fsm.Granted {
+			continue
+		}
+		ownerWaits := p.waits.indexOf(c.id, c.owner()) >= 0 // see wakeOwner
+		if !ownerWaits && !b.sharesGrant(c, results) {
 			p.giveBack(c.id, &results[i])
 		}
 	}

@@ -179,6 +179,23 @@ func TestRepeatedClaimIsWoken(t *testing.T) {
 	})
 }
 
+// TestRepeatedClaimGetsTheWholeLease has the first copy of a claim take a lock over just after its caller has left.
+func TestRepeatedClaimGetsTheWholeLease(t *testing.T) {
+	t.Parallel()
+	withBusyKey(t, "takeover", func(t *testing.T, b *bench) {
+		b.call(leased("key", "holder", 2_000).Command)
+		lost := b.enqueue(leased("key", "w", 60_000))
+		repeated := b.enqueue(leased("key", "w", 60_000))
+		b.commitAll()
+		time.Sleep(3 * time.Second)
+		next := b.p.nextBatch()
+		b.leave(lost, ErrOutcomeUnknown)
+		b.apply(next)
+		b.commitAll()
+		assert.Equal(t, "LeaseMs", b.wantOutcome("the repeated claim", repeated, fsm.Granted).LeaseMs, 60_000)
+	})
+}
+
 func (b *bench) countedReplays() (count int64) {
 	for _, day := range b.m.UsageDays(1, 0, 1<<30) {
 		count += day.Count(fsm.MeterReplays)

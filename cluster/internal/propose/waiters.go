@@ -120,17 +120,23 @@ func (w *waitQueues) retryLater(id fsm.RecordID) {
 	}
 }
 
+// indexOf returns the place of an owner's first claim among those that wait for a key, or -1.
+func (w *waitQueues) indexOf(id fsm.RecordID, owner string) int {
+	q := w.byKey[id]
+	if q == nil {
+		return -1
+	}
+	return slices.IndexFunc(q.calls, func(c *pendingCall) bool { return c.owner() == owner })
+}
+
 // wakeOwner moves a waiting claim of the owner that has just got a key's lock to the front, and schedules it for the next entry.
 // That claim gets the same lock. It repeats a claim whose response may never arrive, for example because a follower has frozen.
 func (w *waitQueues) wakeOwner(id fsm.RecordID, owner string) {
-	q := w.byKey[id]
-	if q == nil {
-		return
-	}
-	i := slices.IndexFunc(q.calls, func(c *pendingCall) bool { return c.owner() == owner })
+	i := w.indexOf(id, owner)
 	if i < 0 {
 		return
 	}
+	q := w.byKey[id]
 	repeated := q.calls[i]
 	copy(q.calls[1:], q.calls[:i])
 	q.calls[0] = repeated
