@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -29,8 +28,6 @@ type bootstrapState struct {
 	// wake starts the next search for other nodes at once.
 	wake      chan struct{}
 	obstacles obstacles
-	// addedAsNonVoter is BindRequest.NonVoter of the last such request.
-	addedAsNonVoter atomic.Bool
 
 	mu            sync.Mutex
 	bootstrapping string          // why no cluster was bootstrapped yet

@@ -333,7 +333,7 @@ func (m *membership) requestMembership(ctx context.Context, at raft.ServerAddres
 		NodeID:    m.clusterView.self,
 		DiskID:    m.handshake.diskID,
 		RaftAddr:  m.cfg.RaftAdvertise,
-		NonVoter:  m.cfg.NonVoter || m.bootstrap.addedAsNonVoter.Load(),
+		NonVoter:  m.cfg.NonVoter,
 		Version:   m.cfg.Version,
 		Feature:   m.cfg.featureLevel,
 	}

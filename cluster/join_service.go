@@ -60,9 +60,6 @@ type BindRequest struct {
 	ClusterID string
 	// Leader is the leader's raft address. If the node is not added after all, it sends another JoinRequest there.
 	Leader string
-	// NonVoter says that the operator adds the node as a permanent non-voter, so the node's own requests must say the same.
-	// Nodes before 0.15.0 ignore it.
-	NonVoter bool
 }
 
 // BindReply accepts, or says why not.
@@ -117,7 +114,6 @@ func (s *joinService) Join(request JoinRequest, reply *JoinReply) error {
 
 // Bind binds this node to the leader's cluster, so that it follows that leader.
 func (s *joinService) Bind(request BindRequest, reply *BindReply) error {
-	s.membership.bootstrap.addedAsNonVoter.Store(request.NonVoter) // before acceptCluster starts the next search
 	if err := s.membership.acceptCluster(request.ClusterID); err != nil {
 		reply.Reason = err.Error()
 		return nil

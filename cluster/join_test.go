@@ -15,43 +15,26 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// TestOperatorsNonVoterStaysOne adds nodes that know nobody. Each of them also asks to join by itself, as soon as it hears from the
-// leader, and has not been configured as a non-voter.
+// TestOperatorsNonVoterStaysOne adds a node that knows nobody, behind another change of the members. The node asks to join by itself
+// as soon as it hears from the leader, and it has not been configured as a non-voter.
 func TestOperatorsNonVoterStaysOne(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
 	leader, _, more := grown(t)
-	for _, h := range more {
-		h.cfg.Join = nil
-		h.start(t)
-	}
+	more[0].cfg.Join = nil
+	n := more[0].start(t)
 
-	t.Run("behind another change", func(t *testing.T) {
-		n := more[0].node
-		release := assert.MustGet(leader.membership.begin(t.Context()))
-		time.AfterFunc(5*discoverRetry, func() {
-			// A node of 0.14.0 that was bound by now would have lined up with a request for a vote.
-			assert.Equal(t, "the node is bound", n.membership.belongs(), false)
-			release()
-		})
-		_, err := leader.AddNode(t.Context(), n.cfg.RaftAddr, true)
-		assert.Must(t, err)
-		wantPermanentNonVoter(t, leader, n)
+	release := assert.MustGet(leader.membership.begin(t.Context()))
+	time.AfterFunc(5*discoverRetry, func() {
+		assert.Equal(t, "the node is bound, and so has lined up with its own request", n.membership.belongs(), false)
+		release()
 	})
+	_, err := leader.AddNode(t.Context(), n.cfg.RaftAddr, true)
+	assert.Must(t, err)
 
-	t.Run("after an interruption", func(t *testing.T) {
-		n := more[1].node
-		who := assert.MustGet(leader.handshake.probe(t.Context(), n.cfg.RaftAddr))
-		assert.Must(t, leader.membership.bind(t.Context(), who.NodeID, n.cfg.RaftAddr, true))
-		wantPermanentNonVoter(t, leader, n)
-	})
-}
-
-func wantPermanentNonVoter(t *testing.T, leader, n *Node) {
-	t.Helper()
-	waitFor(t, n.ID()+" to follow", func() bool { return ready(n) })
-	release := assert.MustGet(leader.membership.begin(t.Context())) // so that no request to join is in progress
-	defer release()
+	waitFor(t, "the node to follow", func() bool { return ready(n) })
+	done := assert.MustGet(leader.membership.begin(t.Context())) // so that no request to join is in progress
+	defer done()
 	status := leader.memberStatus(n.clusterView.self)
 	assert.Equal(t, "NonVoter", status.NonVoter, true)
 	assert.Equal(t, "Voter", status.Voter, false)

@@ -59,7 +59,7 @@ func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool
 
 	// A node that is bound also asks to join by itself. So the binding is part of the change, and that request has to wait.
 	err = m.change(ctx, func() error {
-		if err := m.bind(ctx, who.NodeID, raftAddr, request.NonVoter); err != nil {
+		if err := m.bind(ctx, who.NodeID, raftAddr); err != nil {
 			return err
 		}
 		return m.addUnlessMember(ctx, request)
@@ -71,10 +71,10 @@ func (m *membership) AddNode(ctx context.Context, raftAddr string, nonVoter bool
 }
 
 // bind tells a node that this leader is about to add it.
-func (m *membership) bind(ctx context.Context, id raft.ServerID, raftAddr string, nonVoter bool) error {
+func (m *membership) bind(ctx context.Context, id raft.ServerID, raftAddr string) error {
 	ctx, cancel := context.WithTimeout(ctx, joinTimeout) // other changes of the members wait meanwhile
 	defer cancel()
-	request := BindRequest{ClusterID: m.handshake.binding.clusterID(), Leader: m.cfg.RaftAdvertise, NonVoter: nonVoter}
+	request := BindRequest{ClusterID: m.handshake.binding.clusterID(), Leader: m.cfg.RaftAdvertise}
 	var reply BindReply
 	if err := m.handshake.ask(ctx, located(id, raft.ServerAddress(raftAddr)), methodBind, request, &reply); err != nil {
 		return refuse(ReasonUnreachable, "%s did not respond to the request to join: %v", id, err)

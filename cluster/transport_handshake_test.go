@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/syllecta/syllecta/cluster/internal/raftwrap"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
 )
@@ -129,6 +130,7 @@ func TestCheckHello(t *testing.T) {
 	}
 	_, transport := raft.NewInmemTransport("n0")
 	hs.clusterView.raft.Store(startPlainRaft(t, transport, raft.Server{ID: "n0", Address: "n0"}, raft.Server{ID: "n1", Address: "n1"}))
+	hs.clusterView.removals.Store(raftwrap.NewRemovals(nil, raft.Configuration{}, hs.clusterView.raft.Load))
 	secured := newTestHandshake("n0", "127.0.0.1:1")
 	secured.certificates = &nodeCertificates{}
 	member := func(id raft.ServerID, disk string) hello {
