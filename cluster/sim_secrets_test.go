@@ -69,9 +69,13 @@ func withSecrets(t *testing.T, secrets []simSecrets, f func(t *testing.T, c *sim
 		setFlush(simUsualFlush, c.nodes...)
 		leader := c.healthyLeader()
 		nodes := append([]*simNode{leader}, c.others(leader)...)
-		for i, s := range nodes {
-			secrets[i].giveTo(s)
+		// The followers report their secrets at different moments. A leader that knew only some of them would rightly choose
+		// among those, so it gets its own last.
+		for i, s := range nodes[1:] {
+			secrets[i+1].giveTo(s)
 		}
+		time.Sleep(sampleEvery + 2*pingEvery)
+		secrets[0].giveTo(leader)
 		f(t, c, nodes)
 		setFlush(0, c.nodes...)
 	})
