@@ -77,7 +77,7 @@ const Level9 = 9
 //   - The gateway re-signs deliveries for providers whose signatures have no timestamp.
 const Level10 = 10
 
-// Level11 is the feature level of versions 0.11.0 to 0.15.0. It changes no rule of the state machine. It turns on these rules of
+// Level11 is the feature level of versions 0.11.0 to 0.16.0. It changes no rule of the state machine. It turns on these rules of
 // the gateway, whose stored data older nodes would not understand:
 //   - A generic source can have the options challenge.header, challenge.field and emptyResponse.
 //   - A generic source with a token accepts events without a body.

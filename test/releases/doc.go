@@ -4,7 +4,7 @@
 //
 //	go test -v .
 //	go test -v . -earlier
-//	go test . -run Rolling -binary /path/to/new -binary-0bd92eb /path/to/old
+//	go test . -run Rolling -binary /path/to/new -binary-d961cd3 /path/to/old
 //
 // The tests of the clients use the packages that .ci/lint installs for ../clients.
 package releases
