@@ -166,13 +166,18 @@ func (n *Node) checkLeader() Check {
 	return c
 }
 
+// HasCaughtUp reports whether this node leads, or has caught up with a leader at least once since it started.
+func (n *Node) HasCaughtUp() bool {
+	return n.IsLeader() || n.State.staleness.caughtUp(n.State.applied.get())
+}
+
 // checkApplied checks that this node has caught up with the leader since it started, and that it keeps up with the committed
 // entries. A node that has just started can learn only from the leader which entries are committed.
 func (n *Node) checkApplied() Check {
 	if n.State.isDropped() {
 		return Check{Name: CheckApplied, Detail: "this node has discarded its state to load a snapshot"}
 	}
-	if !n.IsLeader() && !n.State.staleness.caughtUp(n.State.applied.get()) {
+	if !n.HasCaughtUp() {
 		return Check{Name: CheckApplied, Detail: "this node has not caught up with the leader since it started"}
 	}
 	if behind := n.State.behind(); behind > maxReadyBehind {

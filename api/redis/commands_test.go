@@ -22,7 +22,10 @@ import (
 type fakeSession struct {
 	batches []int // their sizes
 	during  func()
+	cutOff  bool // the result of ShouldReconnect
 }
+
+func (s *fakeSession) ShouldReconnect() bool { return s.cutOff }
 
 func (*fakeSession) KeyIsGood() bool { return true }
 
@@ -145,6 +148,14 @@ func TestTryAgainMeansThatNothingWasApplied(t *testing.T) {
 	c.want("AUTH key; GET k; GET lost; DEL k", "OK; null; -TRYAGAIN none; -TRYAGAIN none")
 	c.want("DEL k; GET lost; DEL k", ":1; -ERR no_leader: none; -ERR no_leader: none")
 	c.want("DEL lost", "-TRYAGAIN none")
+}
+
+func TestNodeThatIsCutOffClosesAfterThePipeline(t *testing.T) {
+	t.Parallel()
+	c := servePipe(t, t.Context(), (&fakeSession{cutOff: true}).open)
+	c.want("AUTH key; PING", "OK; PONG")
+	c.want("GET lost; PING; DEL k", "-TRYAGAIN none; PONG; -TRYAGAIN none")
+	c.wantClosed()
 }
 
 func TestRepliesDoNotWaitForTheNextCommand(t *testing.T) {

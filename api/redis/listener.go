@@ -95,6 +95,7 @@ func logPanic(log *slog.Logger) {
 type session interface {
 	Authenticate(apiKey string) *api.LockProblem
 	KeyIsGood() bool
+	ShouldReconnect() bool
 	Apply([]api.LockOp, []api.LockResult)
 	CountUnknownScript()
 }
@@ -230,8 +231,13 @@ func (c *conn) executeAll(b []byte) []byte {
 	return nil
 }
 
+// endPipeline sends the replies. If the node has long been without a leader, it then ends the connection, so that a TCP load
+// balancer can lead the client to another node.
 func (c *conn) endPipeline() {
 	c.flush()
+	if c.pipeline.noLeader != nil && c.session.ShouldReconnect() {
+		c.closing = true
+	}
 	c.pipeline = pipeline{}
 }
 

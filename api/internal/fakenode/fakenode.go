@@ -43,9 +43,11 @@ type Node struct {
 	Machine     *fsm.Machine
 	NowMs       int64  // the cluster clock, which only the test advances
 	ColdClock   bool   // makes Clock report that the time is unknown, until CatchUp is called
+	Starting    bool   // makes HasCaughtUp report false at a follower
 	Index       uint64 // the index of the last applied log entry
 	leads       bool
 	KnownLeader *cluster.Peer
+	Leaderless  time.Duration     // the result of LeaderlessFor
 	Ticket      []byte            // the result of TicketKey
 	Failure     []error           // the errors for the next operations that can fail, in order; a nil entry is a success
 	NoTurn      error             // if set, InSearchTurn returns this error and does not call its function
@@ -511,7 +513,17 @@ func (n *Node) CountRejected(_ fsm.TenantID, claims int) {
 	}
 }
 
-func (n *Node) LeaderlessFor() time.Duration { return 0 }
+func (n *Node) LeaderlessFor() time.Duration {
+	n.Mu.Lock()
+	defer n.Mu.Unlock()
+	return n.Leaderless
+}
+
+func (n *Node) HasCaughtUp() bool {
+	n.Mu.Lock()
+	defer n.Mu.Unlock()
+	return n.leads || !n.Starting
+}
 
 func (n *Node) Readiness() []cluster.Check { return n.Checks }
 

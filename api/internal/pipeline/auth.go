@@ -275,6 +275,7 @@ func (c *Caller) AskLeader(ctx context.Context) *problem.Problem {
 	for {
 		err := c.node.CatchUp(ctx)
 		if err == nil {
+			c.outdated = false
 			return nil
 		}
 		if !wait.next(ctx) {

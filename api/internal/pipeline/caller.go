@@ -61,6 +61,10 @@ type Caller struct {
 	ambiguous bool
 	// hasRun says that this node has run an operation of the request as the leader, which may have changed something.
 	hasRun bool
+	// wasFollower says that this node did not lead when the request was checked, or has stepped down since.
+	wasFollower bool
+	// outdated says that the request was checked against the state with which this node started; see outdated.go.
+	outdated bool
 	// current says that CatchUp has succeeded for this request.
 	current bool
 	// lastResort may be set by a failed attempt to reach the leader, and is nil otherwise. If no further attempt follows,

@@ -101,10 +101,8 @@ func (c *Conn) readmit() *problem.Problem {
 // calls the function `read` with the leader's response.
 func (c *Conn) Do(resend Resend, apply func(context.Context) error, read func(status int, body io.Reader)) error {
 	c.begin()
-	for _, check := range [...]func() *problem.Problem{c.OverAddress, c.readmit, c.authorize} {
-		if p := check(); p != nil {
-			return p
-		}
+	if p := c.OverAddress(); p != nil {
+		return p
 	}
 	if c.start.After(c.renewAt) {
 		c.cancel()
@@ -113,7 +111,10 @@ func (c *Conn) Do(resend Resend, apply func(context.Context) error, read func(st
 	}
 	c.resend = resend
 	ctx := generation.With(c.work, c.generation)
-	err := c.OnLeader(ctx, func() error { return apply(ctx) })
+	err := c.checkAndApply(ctx, apply)
+	if errors.Is(err, errCheckAgain) {
+		err = c.checkAndApply(ctx, apply)
+	}
 	if p := c.checkResult(err); p != nil {
 		return p
 	}
@@ -127,6 +128,17 @@ func (c *Conn) Do(resend Resend, apply func(context.Context) error, read func(st
 	}
 	c.err = errors.Join(c.err, err)
 	return err
+}
+
+// checkAndApply checks the connection's API key, and takes the request to the leader.
+func (c *Conn) checkAndApply(ctx context.Context, apply func(context.Context) error) error {
+	c.wasFollower = !c.node.IsLeader()
+	for _, check := range [...]func() *problem.Problem{c.readmit, c.authorize} {
+		if p := check(); p != nil {
+			return p
+		}
+	}
+	return c.OnLeader(ctx, func() error { return apply(ctx) })
 }
 
 // toLeader forwards the request to the leader. It never redirects, because clients of this protocol cannot follow a

@@ -27,8 +27,8 @@
 // A handler changes the state with [Caller.Commit]. Before it reads the fsm.Directory (the tenants and their API keys), it calls
 // [Caller.CatchUp], as [Request.Tenant] does. It wraps other work that needs the leader in [Caller.OnLeader]. At a follower, these
 // calls return an error that carries the response for the client: either a redirect, or the leader's response to the forwarded
-// request. So the handler must return their errors unchanged. To refuse a request, a handler returns an error response (RFC 9457)
-// from package problem.
+// request. So the handler must return their errors unchanged. If the node becomes the leader meanwhile, the pipeline calls the
+// handler a second time. To refuse a request, a handler returns an error response (RFC 9457) from package problem.
 //
 // Three functions make an endpoint from a handler. [Handle] decodes the request according to the struct tags of the handler's
 // input type (see package codec). [Coded] takes a handwritten decoder and encoder, for routes where speed counts. [Raw] is for
@@ -47,6 +47,8 @@
 //	checkConnectionLimit   there are too many connections, in total or from one address (503)
 //	limitAddress           the client's address sends too many requests (429)
 //	requireNode            the node has not started yet (503)
+//	noteState              never; it notes whether the node leads, or has caught up since its start; see outdated.go
+//	awaitLevel             the node has just started, and cannot learn the feature level that the request needs (503)
 //	checkContent           the body's encoding, media type or declared length is not allowed
 //	authenticate           the API key, the admin token, or another node's ticket (see Followers) is not valid
 //	authorize              the API key lacks the scope that the route needs

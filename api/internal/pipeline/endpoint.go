@@ -145,8 +145,10 @@ func (x *exchange) beginWork(in any, decode func() *problem.Problem) (ctx contex
 		return nil, p
 	}
 	x.nameIgnored()
-	ctx, x.cancel = x.deadline(x.wait)
-	ctx = generation.With(ctx, x.generation)
+	if x.work == nil { // a request that is served again keeps its deadline
+		x.work, x.cancel = x.deadline(x.wait)
+	}
+	ctx = generation.With(x.work, x.generation)
 	// Only the leader builds the response in memory. A follower that forwards the request streams the leader's response in
 	// pieces, so it reserves nothing.
 	if x.route.Reserves > 0 && x.node.IsLeader() {
@@ -184,6 +186,8 @@ var checks = [...]func(*exchange) *problem.Problem{
 	(*exchange).checkConnectionLimit,
 	limitAddress,
 	requireNode,
+	noteState,
+	awaitLevel,
 	checkContent,
 	authenticate,
 	authorize,
@@ -199,7 +203,7 @@ func (x *exchange) check() *problem.Problem {
 	}
 	for _, check := range checks {
 		if p := check(x); p != nil {
-			return p
+			return x.unlessOutdated(p)
 		}
 	}
 	return nil

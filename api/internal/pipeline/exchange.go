@@ -5,7 +5,9 @@ import (
 	"crypto/rand"
 	"encoding/hex"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -39,6 +41,8 @@ type exchange struct {
 	tenantBytes int64
 	// unknownParameters are the query parameters that the route does not have.
 	unknownParameters []string
+	// work is the handler's context. It is nil until the request has been decoded.
+	work context.Context
 	// cancel ends the handler's context. It is called only after the response is sent. If the request was forwarded, sending
 	// the response involves reading the leader's response, which still needs that context.
 	cancel context.CancelFunc
@@ -71,6 +75,9 @@ func (x *exchange) WriteHeader(status int) {
 	if x.status == 0 {
 		x.status = status
 	}
+	if status == http.StatusServiceUnavailable {
+		x.closeIfLeaderless()
+	}
 	x.ResponseWriter.WriteHeader(status)
 }
 
@@ -97,6 +104,16 @@ func (x *exchange) send(status int, outcome string, contentType []string) {
 		return
 	}
 	x.Write(x.out.b)
+}
+
+// commonFields are the header fields of a response that do not depend on the request's result.
+var commonFields = []string{"Cache-Control", "Connection", "X-Content-Type-Options", requestIDHeader}
+
+// discardResult forgets the response that the handler has prepared.
+func (x *exchange) discardResult() {
+	maps.DeleteFunc(x.header, func(name string, _ []string) bool { return !slices.Contains(commonFields, name) })
+	x.outcome = ""
+	x.ownStatus = 0
 }
 
 // fromProvider reports whether the request may come from a provider, even if its path has no route.

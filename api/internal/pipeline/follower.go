@@ -29,6 +29,9 @@ const (
 // OnLeader runs op if this node is the leader. Otherwise it returns an error that stands for the response: either a redirect
 // to the leader, or the leader's response after this node has forwarded the request. While there is no leader, as during an
 // election, the request waits. If op returns a *problem.Problem, the request ends with that problem.
+//
+// If this node has become the leader since the request was checked, OnLeader returns an error that makes the pipeline serve
+// the request again from the start.
 func (c *Caller) OnLeader(ctx context.Context, op func() error) error {
 	wait := leaderWait{c: c}
 	began := time.Now()
@@ -39,6 +42,9 @@ func (c *Caller) OnLeader(ctx context.Context, op func() error) error {
 		c.lastResort = nil
 		err := error(cluster.ErrNotLeader)
 		if c.node.IsLeader() {
+			if c.wasFollower {
+				return c.checkAgain()
+			}
 			err = op()
 			wasRejected := errors.Is(err, cluster.ErrUnavailable) || errors.Is(err, cluster.ErrNotLeader)
 			c.hasRun = c.hasRun || !wasRejected
@@ -46,6 +52,7 @@ func (c *Caller) OnLeader(ctx context.Context, op func() error) error {
 		if err == nil {
 			return nil
 		}
+		c.wasFollower = c.wasFollower || !c.node.IsLeader()
 		c.noteOverdueWrite(err)
 		result, err := c.afterFailure(ctx, err)
 		switch result {
@@ -80,6 +87,7 @@ func FromLeader[T any](ctx context.Context, c *Caller, op func() (T, error)) (re
 func (c *Caller) afterFailure(ctx context.Context, err error) (attemptResult, error) {
 	unavailable := errors.Is(err, cluster.ErrUnavailable) && !errors.Is(err, cluster.ErrQueuedTooLong)
 	switch {
+	case errors.Is(err, errCheckAgain): // the operation has called OnLeader itself
 	case errors.Is(err, cluster.ErrNotLeader):
 		return c.sendToLeader(ctx)
 	case unavailable && c.resend.ifUnapplied():

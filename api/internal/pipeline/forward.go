@@ -63,10 +63,11 @@ type leaderResponse struct {
 
 func (r *leaderResponse) Error() string { return "the leader responded with " + r.Status }
 
-// IsResponse reports whether an error is meant for the client: it is a problem, or the leader's response.
+// IsResponse reports whether a handler must return the error, because it leads to the response: it is a problem, the leader's
+// response, or the order to serve the request again.
 func IsResponse(err error) bool {
 	_, forwarded := errors.AsType[*leaderResponse](err)
-	return forwarded || problem.Is(err)
+	return forwarded || problem.Is(err) || errors.Is(err, errCheckAgain)
 }
 
 func (r *leaderResponse) close() {

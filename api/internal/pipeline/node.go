@@ -15,6 +15,7 @@ import (
 type Node interface {
 	ID() string
 	IsLeader() bool
+	HasCaughtUp() bool
 	Leader() (cluster.Peer, bool)
 	WaitLeader(ctx context.Context) (cluster.Peer, bool)
 	LeaderlessFor() time.Duration

@@ -54,7 +54,9 @@ func (c *Caller) Doubtful() bool { return c.ambiguous }
 
 // InheritDoubt marks the request as [Caller.Doubtful] if the forwarding node has lost the response to an earlier attempt.
 func (req *Request) InheritDoubt() {
-	req.ambiguous = req.forwarded && req.r.Header[ambiguousHeader] != nil
+	if req.forwarded && req.r.Header[ambiguousHeader] != nil {
+		req.ambiguous = true
+	}
 }
 
 // AfterPart converts the error of a request that needs several log entries. The parameter `part` is true if some of those

@@ -3,8 +3,6 @@ package pipeline
 import (
 	"context"
 	"errors"
-	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -99,9 +97,6 @@ func (c *Caller) checkResult(err error) *problem.Problem {
 	return c.checkGeneration()
 }
 
-// commonFields are the header fields of a response that do not depend on the request's result.
-var commonFields = []string{"Cache-Control", "Connection", "X-Content-Type-Options", requestIDHeader}
-
 // discardIfRestored is checkResult for an HTTP request. With a problem, it removes the header fields that describe the result.
 func (x *exchange) discardIfRestored(err error) *problem.Problem {
 	// The streams are a backup, which captures one state as a whole, and the restore itself, which must report its result.
@@ -112,7 +107,7 @@ func (x *exchange) discardIfRestored(err error) *problem.Problem {
 	}
 	p := x.checkResult(err)
 	if p != nil {
-		maps.DeleteFunc(x.header, func(name string, _ []string) bool { return !slices.Contains(commonFields, name) })
+		x.discardResult()
 	}
 	return p
 }

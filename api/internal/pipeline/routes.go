@@ -102,7 +102,7 @@ func Register[R any](s *Server, wrap func(*Request) R, routes ...Route[R]) {
 				x.refuse(p)
 				return
 			}
-			x.respond(serve(x, req))
+			x.respond(x.serveCurrent(func() (Success, error) { return serve(x, req) }))
 		})
 	}
 }

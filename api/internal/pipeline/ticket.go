@@ -174,6 +174,9 @@ func ticketMAC(key, head []byte, use ticketUse) []byte {
 // identifyByTicket sets the principal (the authenticated client) from the ticket in the URL, if there is one. It reads the
 // body, because the ticket's MAC covers the body.
 func (x *exchange) identifyByTicket() (ticketed bool, p *problem.Problem) {
+	if x.ticket.issuedMs != 0 { // the request is checked again, and has already used its ticket
+		return true, x.admitTicketsClient()
+	}
 	query, text, p := splitTicket(x.r.URL.RawQuery)
 	if text == "" || p != nil {
 		return false, p
@@ -214,10 +217,15 @@ func (x *exchange) admitTicket(text, query string) *problem.Problem {
 		x.noWait = x.r.Header[noWaitHeader] != nil
 		x.inheritAge()
 	}
-	if p := x.admitHolder(&t); p != nil {
+	return x.admitTicketsClient()
+}
+
+// admitTicketsClient looks up the client and the session that the request's ticket names.
+func (x *exchange) admitTicketsClient() *problem.Problem {
+	if p := x.admitHolder(&x.ticket); p != nil {
 		return p
 	}
-	return x.admitSession(t.session)
+	return x.admitSession(x.ticket.session)
 }
 
 // admits reports whether the route is for a client with that role.

@@ -61,6 +61,11 @@ func (l *LockSession) Authenticate(apiKey string) *LockProblem {
 // KeyIsGood reports whether the session has an API key that is neither revoked nor expired.
 func (l *LockSession) KeyIsGood() bool { return l.conn.KeyIsGood() }
 
+// ShouldReconnect reports whether the node has been without a leader for so long that the client should try another node.
+func (l *LockSession) ShouldReconnect() bool {
+	return l.c.api.pipeline.ShouldReconnect()
+}
+
 // Apply applies a batch at the leader, and writes a result for each operation. LockBatch decides which operations form a
 // batch. Every operation must be valid, which means that [LockOp.Fault] returns "".
 func (l *LockSession) Apply(ops []LockOp, results []LockResult) {
