@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
@@ -78,8 +77,7 @@ func New(cfg Config) (*Backoffice, error) {
 		row := &pages[i]
 		// A node with Config.Closed also omits the sign-in pages, because other nodes would accept a session that began
 		// here.
-		involvesSession := !row.open || strings.Contains(row.pattern, root)
-		if cfg.Closed && involvesSession {
+		if cfg.Closed && row.involvesSession() {
 			continue
 		}
 		b.mux.Handle(row.pattern, b.handler(row))

@@ -12,7 +12,7 @@ import (
 // TestNoRouteActsOnABadForm goes through the table of pages, so it covers each form that is added.
 func TestNoRouteActsOnABadForm(t *testing.T) {
 	t.Parallel()
-	b, err := New(Config{API: http.NotFoundHandler(), ClusterID: func() string { return "" }, Key: func(string) []byte { return nil }, Now: time.Now})
+	b, err := New(Config{API: http.NotFoundHandler(), ClusterID: func() string { return "" }, Key: func(s string) []byte { return []byte(s) }, Now: time.Now})
 	if err != nil {
 		t.Fatal(err)
 	}

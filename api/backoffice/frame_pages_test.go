@@ -139,7 +139,31 @@ func TestPollOfAStartingNode(t *testing.T) {
 	assert.Equal(t, "Set-Cookie", w.Header().Get("Set-Cookie"), "")
 
 	// A form asks before it leaves the page. The node would reject it, so status 204 would lose its input.
-	b.Want(b.Send("GET", "/backoffice/session", nil, "Syllecta-Poll: 1", "HX-Request: true"), 403, `<dialog id="signed-out"`)
+	b.Want(b.Send("GET", "/backoffice/session", nil, "Syllecta-Poll: 1", "HX-Request: true"), 403, "<dialog", "No leader")
+}
+
+// A node without its state must not claim that a session or a link has ended, or that it has ended one.
+func TestPagesOfAStartingNode(t *testing.T) {
+	t.Parallel()
+	n, key := fakenode.New(t, "n1")
+	healthy := apitest.NewServer(t, n, nil)
+	_, link := apitest.NewLink(t, healthy, "/v1/sign-in-links", apitest.AsTenant(key), "{}")
+	b := apitest.SignedIn(t, healthy, key)
+	b.Server = apitest.NewServer(t, nil, nil)
+	for _, c := range []struct{ method, path, refresh string }{
+		{"GET", "/backoffice/t/demo", "2"},
+		{"GET", link, "2"},
+		{"POST", link, ""},
+		{"POST", "/backoffice/sign-in", ""},
+		{"POST", "/backoffice/sign-out", ""},
+	} {
+		w := b.Send(c.method, c.path, url.Values{"key": {key}})
+		b.Want(w, http.StatusServiceUnavailable, "No leader")
+		assert.Equal(t, "Set-Cookie", w.Header().Get("Set-Cookie"), "")
+		assert.Equal(t, "Refresh", w.Header().Get("Refresh"), c.refresh)
+		assert.Equal(t, "promises a retry", strings.Contains(w.Body.String(), "Retrying"), c.refresh != "")
+	}
+	b.Want(b.Send("GET", "/", nil), http.StatusOK)
 }
 
 func TestFormsOfOtherSites(t *testing.T) {

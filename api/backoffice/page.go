@@ -165,7 +165,15 @@ var pages = []pageRow{
 var (
 	errNotFound  = errors.New("there is no such page")
 	errSignedOut = errors.New("nobody is signed in")
+	// errStarting says that the node has not applied its log yet, and so lacks the key that signs sessions and links.
+	errStarting = &client.Error{Problem: types.Problem{
+		Status: http.StatusServiceUnavailable, Code: "no_leader",
+		Detail: "No leader has updated this node since it started. Nothing was changed. Try again in a few seconds.",
+	}}
 )
+
+// involvesSession reports whether the page needs, begins or ends a session.
+func (row *pageRow) involvesSession() bool { return !row.open || strings.Contains(row.pattern, root) }
 
 // visit is one request for a page. It is also the data of the templates, which read its exported fields and methods.
 // Only the request's goroutine uses it.
@@ -218,6 +226,7 @@ func (b *Backoffice) handler(row *pageRow) http.Handler {
 
 // show runs the page's function, as the person who is signed in.
 func (v *visit) show() (page, error) {
+	lacksKey := v.row.involvesSession() && v.b.cfg.Key(forSession) == nil
 	if s, ok := v.b.session(v.r); ok && !v.row.open {
 		v.session = s
 	}
@@ -227,6 +236,9 @@ func (v *visit) show() (page, error) {
 	defer done()
 	if err := v.b.origins.Check(v.r); err != nil {
 		return nil, errOtherSite
+	}
+	if lacksKey {
+		return nil, errStarting
 	}
 
 	ctx := v.r.Context()
@@ -385,6 +397,8 @@ func (v *visit) send(status int, template string, shown page) {
 // layoutFor returns the name of the outermost template, which decides how much of the page the response has.
 func (v *visit) layoutFor(template string) string {
 	switch {
+	case v.Who == nil && v.fromScript() && template == "no-leader.html":
+		return "no-leader-dialog"
 	case v.Who == nil && v.fromScript():
 		return "dialog"
 	case v.Who == nil:
@@ -455,6 +469,12 @@ func (v *visit) fail(err error) {
 	case p.Code == "no_leader":
 		v.Live = 2 * time.Second
 		template = "no-leader.html"
+		if v.Who == nil {
+			v.retryWithoutScript()
+		}
+		if v.r.URL.Path == sessionPath {
+			status = http.StatusForbidden // after any other status, app.js submits the form, which then loses its input
+		}
 		if v.session != nil {
 			if c, err := v.b.api.Cluster(v.as(v.session)); err == nil {
 				p.Cluster = v.pageOf(c)
@@ -475,6 +495,16 @@ func (v *visit) fail(err error) {
 	v.send(status, template, p)
 }
 
+// retryWithoutScript makes the browser repeat the request for a page without the navigation, which has no script that polls.
+// A form is never repeated.
+func (v *visit) retryWithoutScript() {
+	if v.r.Method != http.MethodGet {
+		v.Live = 0
+		return
+	}
+	v.w.Header().Set("Refresh", strconv.Itoa(int(v.Live.Seconds())))
+}
+
 // pollShows reports whether the response to a poll shows an error. If not, the page keeps its content, and says that it is
 // out of date.
 func (v *visit) pollShows(err error, signedOut bool) bool {
@@ -484,9 +514,6 @@ func (v *visit) pollShows(err error, signedOut bool) bool {
 	case v.r.URL.Path == sessionPath:
 		// Status 204 would let the form leave the page, and lose its input.
 		return true
-	case v.b.cfg.Key(forSession) == nil:
-		// A node that has restarted cannot check a session until it has applied its log.
-		return false
 	case v.part() != "":
 		// The whole page polls, too, and that poll will show the error. The search page has no such poll, so its element
 		// reports that the session has ended.
