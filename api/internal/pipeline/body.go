@@ -201,7 +201,10 @@ func tenantFull() *problem.Problem {
 // countTenantBytes adds n bytes of the body to the tenant's usage. If they exceed the tenant's quota, it adds nothing and
 // returns false.
 func (x *exchange) countTenantBytes(n int64) (ok bool) {
-	if n > 0 && !x.s.tenantBytes.AddWithin(x.s.bodyCapacity(x.s.tenantBytes.Most), x.principal.tenant.ID, n) {
+	if x.tenantBytes == 0 {
+		x.tenantShare = x.principal.tenant.ID
+	}
+	if n > 0 && !x.s.tenantBytes.AddWithin(x.s.bodyCapacity(x.s.tenantBytes.Most), x.tenantShare, n) {
 		return false
 	}
 	x.tenantBytes += n
@@ -211,7 +214,7 @@ func (x *exchange) countTenantBytes(n int64) (ok bool) {
 // uncountTenantBody stops counting the body.
 func (x *exchange) uncountTenantBody() {
 	if x.tenantBytes > 0 {
-		x.s.tenantBytes.Remove(x.principal.tenant.ID, x.tenantBytes)
+		x.s.tenantBytes.Remove(x.tenantShare, x.tenantBytes)
 		x.tenantBytes = 0
 	}
 }

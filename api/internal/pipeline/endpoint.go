@@ -129,13 +129,15 @@ func typed[R, In, Out any](decode func(*exchange, R, *In) *problem.Problem, enco
 // beginWork decodes the request into the parameter `in`, and checks it. It then waits until it can reserve the memory that
 // the route needs. It returns the context for the handler.
 func (x *exchange) beginWork(in any, decode func() *problem.Problem) (ctx context.Context, p *problem.Problem) {
+	isFirstPass := x.work == nil // see serveCurrent
+	earlierWait := x.wait
 	if !x.route.Ingress {
 		x.text, p = codec.Text(x.body)
 	}
 	if p == nil {
 		p = decode()
 	}
-	if p == nil {
+	if p == nil && isFirstPass {
 		p = x.countOperations()
 	}
 	if p == nil && x.unknownParameters != nil {
@@ -145,7 +147,11 @@ func (x *exchange) beginWork(in any, decode func() *problem.Problem) (ctx contex
 		return nil, p
 	}
 	x.nameIgnored()
-	if x.work == nil { // a request that is served again keeps its deadline
+	switch {
+	case isFirstPass:
+		x.work, x.cancel = x.deadline(x.wait)
+	case x.wait > earlierWait: // the first pass has rejected a claim that may now wait; otherwise the deadline stays
+		x.cancel()
 		x.work, x.cancel = x.deadline(x.wait)
 	}
 	ctx = generation.With(x.work, x.generation)

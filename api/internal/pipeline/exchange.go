@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/internal/signin"
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
 )
 
 // exchange is one HTTP request and its response. It passes through the router as the http.ResponseWriter, so it need not be
@@ -39,6 +40,8 @@ type exchange struct {
 	anonymousBytes int64
 	// tenantBytes is how many bytes of this request count against the tenant's quota of maxTenantBytes.
 	tenantBytes int64
+	// tenantShare is that tenant. After a restore, a request that is checked again may find another id.
+	tenantShare fsm.TenantID
 	// unknownParameters are the query parameters that the route does not have.
 	unknownParameters []string
 	// work is the handler's context. It is nil until the request has been decoded.

@@ -31,6 +31,10 @@ func (c *Caller) checkAgain() error {
 	return errCheckAgain
 }
 
+// Leads reports whether this node serves the request as the leader. A limit that only the leader counts must ask Leads, or it
+// would count a request twice if the node was elected after the request's checks.
+func (c *Caller) Leads() bool { return !c.wasFollower && c.node.IsLeader() }
+
 // noteState records how current the state is against which the following checks run.
 func noteState(x *exchange) *problem.Problem {
 	x.wasFollower = !x.node.IsLeader()
@@ -40,6 +44,7 @@ func noteState(x *exchange) *problem.Problem {
 
 // needsNoState reports whether the request must work at a node that has never had a leader, so that an operator can examine
 // that node. The tokens are no part of the state, and the admin's handlers call CatchUp before they decide from the state.
+// The price is that an admin's session can still show the Cluster page here if it has ended after the last snapshot.
 func (x *exchange) needsNoState() bool {
 	if x.route.Operator {
 		return !x.claimsTenant()
@@ -119,13 +124,12 @@ func (x *exchange) serveCurrent(serve func() (Success, error)) (Success, error) 
 	return how, err
 }
 
-// serveAgain repeats the checks that read the state, and then calls serve. The request keeps its id, its body and its deadline.
+// serveAgain repeats the checks that read the state, and then calls serve. The request keeps its id and its body.
 func (x *exchange) serveAgain(serve func() (Success, error)) (Success, error) {
-	x.uncountTenantBody() // authenticate counts the body again
 	x.current = false
 	x.outdated = false
 	x.wasFollower = !x.node.IsLeader()
-	for _, check := range [...]func(*exchange) *problem.Problem{(*exchange).checkGeneration, authenticate, authorize} {
+	for _, check := range [...]func(*exchange) *problem.Problem{(*exchange).checkGeneration, (*exchange).identify, authorize} {
 		if p := check(x); p != nil {
 			return Success{}, p
 		}

@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/envelope"
@@ -74,6 +75,22 @@ func TestElectedNodeChecksAgain(t *testing.T) {
 			assert.Equal(t, "is rate-limited", apitest.FieldOf(w, problem.RateLimitHeader) != "", c.name == "a rate limit")
 		})
 	}
+}
+
+// The request waits for its new key, so its first pass already finds the node elected.
+func TestRequestThatIsServedAgainCountsOnce(t *testing.T) {
+	t.Parallel()
+	n, _ := fakenode.New(t, "n1")
+	latest, _ := fakenode.New(t, "n1")
+	latest.SetPlan(fsm.Plan{Name: "p", RequestsPerSecond: 1})
+	key := latest.AddKey("key_2", 0, 0)
+	n.Failure = []error{cluster.ErrUnavailable}
+	s := apitest.NewServer(t, n, nil)
+	w := electDuring(t, n, s, func() { n.Machine = latest.Machine }, func() *httptest.ResponseRecorder {
+		const wholeBurst = `{"records":[{"scope":"s","key":"1"},{"scope":"s","key":"2"}]}`
+		return apitest.Call(t, s, "POST", "/v1/records", wholeBurst, apitest.AsTenant(key))
+	})
+	apitest.CheckStatus(t, "two claims", w, 200)
 }
 
 func TestKeyExpiresWhileARequestWaits(t *testing.T) {
@@ -185,6 +202,23 @@ func TestStartingNodeRespondsOnceItHasCaughtUp(t *testing.T) {
 	p.Follower.Latest = p.Leader.Machine
 	w := apitest.Call(t, p.FollowerAPI, "PUT", "/v1/record", `{"scope":"s","key":"k","body":12345}`, apitest.AsTenant(p.Key))
 	apitest.CheckStatus(t, "a result above the old limit", w, 200)
+}
+
+// The old plan rejects the claim before its waitMs can extend the deadline.
+func TestClaimThatTheOldPlanRejectsMayWait(t *testing.T) {
+	t.Parallel()
+	p := apitest.NewPair(t, api.FollowersForward)
+	const timeout = 100 * time.Millisecond
+	p.FollowerAPI.Config.RequestTimeout = timeout
+	p.Follower.SetPlan(fsm.Plan{Name: "p", MaxTTLMs: 60_000})
+	p.Follower.Starting = true
+	p.Follower.Latest = p.Leader.Machine
+	p.BeforeAnswer = func(http.ResponseWriter, *http.Request) bool {
+		time.Sleep(2 * timeout)
+		return true
+	}
+	_, codes := apitest.SendBatch(t, p.FollowerAPI, p.Key, `{"claim":{"scope":"s","key":"k","ttlSeconds":3600,"waitMs":30000}}`)
+	assert.Equal(t, "result", codes, "ok")
 }
 
 func TestAdminExaminesAStartingNode(t *testing.T) {

@@ -57,7 +57,7 @@ func (c *Caller) Limited(reason limitReason, q problem.Quota, format string, arg
 func (c *Caller) TakeOfTenant(b *limiter.Buckets[fsm.TenantID], t *fsm.Tenant, perSecond, tokens int, reason limitReason,
 	words string,
 ) error {
-	if !c.node.IsLeader() {
+	if !c.Leads() {
 		return nil
 	}
 	q, ok := b.Take(t.ID, perSecond, tokens, c.s.cfg.Now())

@@ -29,7 +29,7 @@ func (a *API) planRate(t *fsm.Tenant) int {
 // Only the leader takes tokens, so that an API key has one bucket in the cluster. A new leader begins with full buckets.
 func (c *caller) takeClaims(calls ...cluster.Call) error {
 	perSecond := c.api.requestRate(c.OwnTenant())
-	if perSecond <= 0 || !c.Node().IsLeader() {
+	if perSecond <= 0 || !c.Leads() {
 		return nil
 	}
 	grants := c.Node().MayGrant(calls...)
@@ -52,7 +52,7 @@ func (c *caller) takeClaims(calls ...cluster.Call) error {
 // the lock: it takes a token if the node's state says that it may be granted.
 func (c *caller) claimLimiter() func(cluster.Call) *problem.Problem {
 	perSecond := c.api.requestRate(c.OwnTenant())
-	if perSecond <= 0 || !c.Node().IsLeader() {
+	if perSecond <= 0 || !c.Leads() {
 		return func(cluster.Call) *problem.Problem { return nil }
 	}
 
@@ -105,7 +105,7 @@ func (c *caller) takeResult(ctx context.Context, id fsm.RecordID, token fsm.Toke
 		return nil
 	}
 	perSecond := c.api.requestRate(c.OwnTenant())
-	if perSecond <= 0 || !c.Node().IsLeader() || !token.IsZero() {
+	if perSecond <= 0 || !c.Leads() || !token.IsZero() {
 		return nil
 	}
 	if v, _, _ := c.Node().ReadStale(id); v.State != fsm.StateAbsent {
@@ -135,7 +135,7 @@ func (c *caller) takeResult(ctx context.Context, id fsm.RecordID, token fsm.Toke
 // limitParts counts each operation of a batch, except the first, as another request from the client's address. Only the
 // leader counts them, because a follower forwards the batch as a whole.
 func (req *request) limitParts() {
-	if req.api.pipeline.Config().RequestsPerAddress <= 0 || !req.Node().IsLeader() {
+	if req.api.pipeline.Config().RequestsPerAddress <= 0 || !req.Leads() {
 		return
 	}
 	for i := 1; i < len(req.parts); i++ {
