@@ -1,6 +1,10 @@
 package failures
 
 import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -8,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -140,4 +145,43 @@ func testLonelyStaleRead(t *testing.T, client *harness.Client) {
 		later, _ := strconv.Atoi(client.GetStale("s", "done").Header.Get("Syllecta-Stale-Ms"))
 		return later > age
 	})
+}
+
+// TestNodeWithoutALeaderClosesConnections keeps one connection for each protocol busy, as the clients behind a TCP load balancer do.
+func TestNodeWithoutALeaderClosesConnections(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	c := harness.PlanCluster(t, 3)
+	n := c.Nodes[0]
+	n.Ports.Redis = testcluster.FreeAddress(t)
+	c.RestartAll()
+	key := c.NewTenant("shop", 0).Key
+	c.WaitConverged()
+	redis := assert.MustGet(net.Dial("tcp", n.Ports.Redis))
+	defer redis.Close()
+	replies := bufio.NewReader(redis)
+	fmt.Fprint(redis, redisCommand("AUTH "+key))
+	assert.Equal(t, "AUTH", assert.MustGet(replies.ReadString('\n')), "+OK\r\n")
+	c.Nodes[1].Kill()
+	c.Nodes[2].Kill()
+
+	caller := &http.Client{Transport: new(http.Transport)}
+	defer caller.CloseIdleConnections()
+	testcluster.Eventually(t, "the node closes the HTTP connection", func() bool {
+		r := assert.MustGet(http.NewRequest("GET", n.URL()+"/v1/record?scope=s&key=k", nil))
+		r.Header.Set("Authorization", "Bearer "+key)
+		response, err := caller.Do(r)
+		if err != nil { // a redirect to a node that is gone
+			return false
+		}
+		defer response.Body.Close()
+		io.Copy(io.Discard, response.Body)
+		return response.Close
+	})
+
+	redis.SetDeadline(time.Now().Add(testcluster.Patience))
+	fmt.Fprint(redis, redisCommand("GET k"))
+	rest, err := io.ReadAll(replies)
+	assert.Must(t, err)
+	assert.Contains(t, "the last reply", string(rest), "-TRYAGAIN")
 }

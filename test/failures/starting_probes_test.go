@@ -317,6 +317,15 @@ func redisProbe(name, key, want string) probe {
 	}, want}
 }
 
+func redisCommand(command string) string {
+	words := strings.Fields(command)
+	encoded := fmt.Sprintf("*%d\r\n", len(words))
+	for _, word := range words {
+		encoded += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)
+	}
+	return encoded
+}
+
 // lastRedisReply sends commands until one fails. It returns the last reply, or "" if the connection fails.
 func lastRedisReply(n *harness.Node, commands ...string) (reply string) {
 	conn, err := net.DialTimeout("tcp", n.Ports.Redis, time.Second)
@@ -327,12 +336,7 @@ func lastRedisReply(n *harness.Node, commands ...string) (reply string) {
 	conn.SetDeadline(time.Now().Add(testcluster.Patience))
 	replies := bufio.NewReader(conn)
 	for _, command := range commands {
-		words := strings.Fields(command)
-		request := fmt.Sprintf("*%d\r\n", len(words))
-		for _, word := range words {
-			request += fmt.Sprintf("$%d\r\n%s\r\n", len(word), word)
-		}
-		fmt.Fprint(conn, request)
+		fmt.Fprint(conn, redisCommand(command))
 		if reply, err = replies.ReadString('\n'); err != nil {
 			return ""
 		}

@@ -1,7 +1,6 @@
 package failures
 
 import (
-	"fmt"
 	"net"
 	"net/http"
 	"slices"
@@ -189,6 +188,6 @@ func TestLoneNodeCanBeExamined(t *testing.T) {
 		assert.Equal(t, path, status, want)
 	}
 	assert.Equal(t, "the Cluster page", browse(n, "GET", "/backoffice/cluster", "", session).Status, http.StatusOK)
-	assert.Equal(t, "Redis", lastRedisReply(n, fmt.Sprintf("AUTH %s", key)), "+OK")
+	assert.Equal(t, "Redis", lastRedisReply(n, "AUTH "+key), "+OK")
 	assert.Equal(t, "a tenant's whoami", harness.NewClient(n.URL(), key).Call("GET", "/v1/whoami", nil).Code, "no_leader")
 }
