@@ -162,6 +162,7 @@ func TestPagesOfAStartingNode(t *testing.T) {
 		assert.Equal(t, "Set-Cookie", w.Header().Get("Set-Cookie"), "")
 		assert.Equal(t, "Refresh", w.Header().Get("Refresh"), c.refresh)
 		assert.Equal(t, "promises a retry", strings.Contains(w.Body.String(), "Retrying"), c.refresh != "")
+		assert.Equal(t, "says that the form failed", strings.Contains(w.Body.String(), "Nothing was changed"), c.refresh == "")
 	}
 	b.Want(b.Send("GET", "/", nil), http.StatusOK)
 }
