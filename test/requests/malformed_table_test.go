@@ -68,7 +68,7 @@ func syntaxRows() []request {
 		// depth: the object itself is the first level of at most 64
 		with(`"x":`+nested(64)), with(`"x":`+nested(5_000)), strings.Repeat("[", 10_000), strings.Repeat(`{"a":`, 65),
 	), rows(put,
-		with(`"body":`), with(`"body":{"a":1,"a":2}`), with(`"body":"`+"\xff"+`"`), with(`"body":"\ud800"`),
+		with(`"body":`), with(`"body":{"a":1,"a":2}`), with(`"body":"`+"\xff"+`"`), with(`"x":"\ud800","body":"\ud800"`),
 		with(`"body":`+nested(64)), with(`"body":1 2`), with(`"headers":{"a":"1","a":"2"}`), with(`"body":1,"body":1`),
 	))
 }

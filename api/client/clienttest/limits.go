@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/input"
 )
 
 // These are the default limits of a node, except that maxTTLSeconds is the highest limit that an operator can set.
@@ -47,6 +48,22 @@ func (in *fields) check() error {
 		if !isHeaderValue(value) {
 			return invalid("headers." + name + " is neither a string nor an array of strings")
 		}
+	}
+	return nil
+}
+
+// replaceLoneSurrogates puts U+FFFD in place of each half of a surrogate pair in a result. Like a node, it instead rejects a
+// response that the middleware has saved as JSON, so that the middleware saves the exact bytes as text.
+func (in *fields) replaceLoneSurrogates() error {
+	inHeaders := input.ReplaceLoneSurrogates(in.Headers)
+	inBody := input.ReplaceLoneSurrogates(in.Body)
+	if !inHeaders && !inBody {
+		return nil
+	}
+	var headers map[string]any
+	json.Unmarshal(in.Headers, &headers) // the method check reports invalid headers
+	if format, _ := headers["syllecta-body"].(string); strings.HasPrefix(format, "json") {
+		return problem(http.StatusBadRequest, "invalid_json", "the result contains half of a surrogate pair")
 	}
 	return nil
 }

@@ -241,6 +241,9 @@ func readFields(r *http.Request) (in fields, err error) {
 	if err != nil {
 		return in, invalid(err.Error())
 	}
+	if err := in.replaceLoneSurrogates(); err != nil {
+		return in, err
+	}
 	return in, in.check()
 }
 

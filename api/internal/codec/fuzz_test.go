@@ -9,8 +9,11 @@ import (
 	"unicode"
 	"unicode/utf8"
 
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/input"
 )
 
 var fuzzSeeds = []string{
@@ -72,12 +75,19 @@ func FuzzDecodeClaim(f *testing.F) {
 
 func FuzzDecodeComplete(f *testing.F) {
 	addSeeds(f)
+	for _, tt := range savedHalves {
+		f.Add([]byte(`{"scope":"s","key":"k",` + tt.fields + `}`))
+	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		c, p := completeIn(string(body))
 		if p != nil {
 			return
 		}
 		checkAccepted(t, body, c.Scope, c.Key)
+		if !jsontext.Value(body).IsValid() {
+			body = bytes.Clone(body)
+			input.ReplaceLoneSurrogates(body)
+		}
 		for _, stored := range [][]byte{c.Body, c.Headers} {
 			if stored == nil {
 				continue
@@ -85,7 +95,7 @@ func FuzzDecodeComplete(f *testing.F) {
 			if !bytes.Contains(body, stored) {
 				t.Fatalf("%q of %q is not verbatim", stored, body)
 			}
-			if !json.Valid(stored) {
+			if !jsontext.Value(stored).IsValid() {
 				t.Fatalf("%q of %q is not JSON", stored, body)
 			}
 		}

@@ -134,8 +134,26 @@ func ValidLease(ms int64) bool {
 var LeaseFault = "must be 0 or between " + strconv.Itoa(fsm.MinLeaseMs) + " and " + strconv.Itoa(fsm.MaxLeaseMs)
 
 // Completion decodes the body of a request that saves a result, and fills in c. c.Headers and c.Body are not copies: they
-// point into the parameter `body`.
+// point into the parameter `body`, unless half of a surrogate pair had to be replaced.
 func Completion(body []byte, maxTTLSeconds int64, maxBodyBytes int, c *types.Completion, ignored *IgnoredNames) *problem.Problem {
+	rejection := strictCompletion(body, maxTTLSeconds, maxBodyBytes, c, ignored)
+	if rejection == nil || rejection.Kind != problem.InvalidJSON {
+		return rejection
+	}
+
+	// Only a rejected request is searched for halves, so that a valid one is read once.
+	replaced, found := withoutLoneSurrogates(body)
+	if !found {
+		return rejection
+	}
+	p := strictCompletion(replaced, maxTTLSeconds, maxBodyBytes, c, ignored)
+	if declaresExactJSON(c.Headers) {
+		return rejection
+	}
+	return p
+}
+
+func strictCompletion(body []byte, maxTTLSeconds int64, maxBodyBytes int, c *types.Completion, ignored *IgnoredNames) *problem.Problem {
 	var unknown []byte
 	p := decodeFields(body, completionFields, ignored, func(d *decoder, name []byte) *problem.Problem {
 		switch string(name) {

@@ -31,6 +31,7 @@ func TestOperationIsAnsweredAndCountedAsAlone(t *testing.T) {
 			`{` + apitest.HeldName + `,"body":{"a": [1.0]},"status":201}`, `{` + other + `,"body":1}`, `{` + apitest.HeldName + `,"ifState":"lapsed","body":1}`,
 			`{` + strings.Replace(other, `"k"`, `"done"`, 1) + `,"body":2}`, `{` + apitest.HeldName + `,"body":{"a":1,"a":2}}`,
 			`{` + apitest.HeldName + `,"body":"` + "\xff" + `"}`, `{` + apitest.HeldName + `,"body":` + deep(63) + `}`, `{` + apitest.HeldName + `,"body":` + deep(64) + `}`,
+			`{` + apitest.HeldName + `,"body":"\ud83c","headers":{"a":"\ud83c"}}`, `{"scope":"s","key":"\ud83c","body":"\ud83c"}`,
 			`{` + apitest.HeldName + `,"body":"` + strings.Repeat("x", api.DefaultMaxRecordBodyBytes) + `"}`,
 		},
 		codec.KindRenew:   {`{` + apitest.HeldName + `,"lockMs":5000}`, `{` + other + `}`, `{` + apitest.HeldName + `,"lockMs":5}`, `{"scope":"s","key":"k"}`},

@@ -68,7 +68,7 @@ describe("batches", { concurrency: true }, () => {
     assert.deepEqual(await outcomes(claims), ["ok", 400, "ok"])
     const results = [{ body: 1 }, { body: 1n }, { json: "{" }, { json: "[".repeat(2000) + "]".repeat(2000) }, { json: '"\\ud83d"' }, { body: 2 }]
     const locks = await locksOf(syllecta, newKeys(results.length))
-    assert.deepEqual(await outcomes(locks.map((lock, i) => lock.complete(results[i]))), ["ok", "TypeError", "SyntaxError", 400, 400, "ok"])
+    assert.deepEqual(await outcomes(locks.map((lock, i) => lock.complete(results[i]))), ["ok", "TypeError", "SyntaxError", 400, "ok", "ok"])
   })
 
   test("leave out a caller that has left", async () => {

@@ -126,7 +126,8 @@ export class Memory {
   }
 
   #complete(entry: Entry | undefined, request: Fields): object {
-    const { status = 200, headers = "{}", body = "null", ttlSeconds } = request
+    const { status = 200, ttlSeconds } = request
+    const { headers, body } = withoutHalves(request)
     checkResult(headers, body)
     checkChoice(request, ["absent", "locked", "lapsed"])
     if (entry?.result) {
@@ -243,6 +244,24 @@ function check(request: Fields): void {
 
 function checkChoice({ ifState }: Fields, states: string[]): void {
   expect(ifState === undefined || states.includes(ifState), `ifState must be one of ${states.join(", ")}`)
+}
+
+/** Matches a surrogate pair, half of one, or another escape. Only a half is captured. */
+const escapes = /\\u[dD][89abAB]..\\u[dD][c-fC-F]..|(\\u[dD][89a-fA-F]..)|\\./g
+
+const replaceHalves = (json: string): string => json.replace(escapes, (escape, half) => (half ? "\\ufffd" : escape))
+
+/**
+ * withoutHalves puts U+FFFD in place of each half of a surrogate pair in a result. Like a node, it instead rejects a response that the
+ * middleware has saved as JSON, so that the middleware saves the exact bytes as text.
+ */
+function withoutHalves({ headers = "{}", body = "null" }: Fields): { headers: string; body: string } {
+  const result = { headers: replaceHalves(headers), body: replaceHalves(body) }
+  const hadHalf = result.headers !== headers || result.body !== body
+  if (hadHalf && String(JSON.parse(headers)["syllecta-body"]).startsWith("json")) {
+    throw new Refusal(400, "invalid_json", "the result contains half of a surrogate pair")
+  }
+  return result
 }
 
 function checkResult(headersText: string, body: string): void {

@@ -23,6 +23,8 @@ MAX_HEADERS, MAX_HEADERS_BYTES = 64, 8 << 10
 
 _MAX_BYTES = {"scope": 128, "key": 512, "owner": 128, "fingerprint": 256}
 _RANGES = {"ttlSeconds": (1, MAX_TTL_SECONDS), "lockMs": (0, 86_400_000), "waitMs": (0, 30_000), "status": (100, 599)}
+# Matches a surrogate pair, half of one, or another escape. Only a half is captured.
+_ESCAPES = re.compile(r"\\u[dD][89abAB]..\\u[dD][c-fC-F]..|(\\u[dD][89a-fA-F]..)|\\.")
 
 Fields = dict[str, Any]
 
@@ -137,9 +139,9 @@ class Memory:
         return entry
 
     def _complete(self, name: tuple[str, str], entry: Entry | None, request: Fields) -> Fields:
-        result = {"status": request.get("status", 200), "headers": request.get("headers", _json.Raw("{}"))}
-        result["body"] = request.get("body", _json.Raw("null"))
-        _check_result(result["headers"], result["body"])
+        headers, body = _without_halves(request.get("headers", "{}"), request.get("body", "null"))
+        _check_result(headers, body)
+        result = {"status": request.get("status", 200), "headers": headers, "body": body}
         _check_choice(request, "absent", "locked", "lapsed")
         if entry and entry.result:
             if entry.result != result:
@@ -256,6 +258,24 @@ def _check(request: Fields) -> None:
 
 def _check_choice(request: Fields, *states: str) -> None:
     _require(request.get("ifState") in (None, *states), f"ifState must be one of {', '.join(states)}")
+
+
+def _replace_halves(text: str) -> _json.Raw:
+    return _json.Raw(_ESCAPES.sub(lambda escape: r"\ufffd" if escape[1] else escape[0], text))
+
+
+def _without_halves(headers: str, body: str) -> tuple[_json.Raw, _json.Raw]:
+    """Puts U+FFFD in place of each half of a surrogate pair in a result.
+
+    Like a node, it instead rejects a response that the middleware has saved as JSON, so that the middleware saves the exact bytes as text.
+    """
+    replaced = _replace_halves(headers), _replace_halves(body)
+    if replaced == (headers, body):
+        return replaced
+    fields = json.loads(headers)
+    if isinstance(fields, dict) and str(fields.get("syllecta-body")).startswith("json"):
+        raise Problem(400, "invalid_json", "the result contains half of a surrogate pair")
+    return replaced
 
 
 def _check_result(headers_text: str, body: str) -> None:
