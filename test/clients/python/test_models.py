@@ -4,6 +4,7 @@ import dataclasses
 import functools
 import subprocess
 import sys
+from collections import Counter, OrderedDict, defaultdict
 from decimal import Decimal
 from pathlib import Path
 from threading import Lock
@@ -131,6 +132,65 @@ class Aliased(pydantic.BaseModel, extra="allow"):
         return uuid4()
 
 
+class Poll(pydantic.BaseModel):
+    votes: list[str]
+
+    @functools.cached_property
+    def counts(self):
+        return Counter(self.votes)
+
+    @pydantic.computed_field
+    @functools.cached_property
+    def tally(self) -> dict[str, int]:
+        return Counter(self.votes)
+
+    @functools.cached_property
+    def groups(self):
+        return [defaultdict(list), OrderedDict(tea=1)]
+
+    @functools.cached_property
+    def mutex(self):
+        return Lock()
+
+    @functools.cached_property
+    def circle(self):
+        return [self, self]
+
+    @functools.cached_property
+    def reference(self):
+        return {"ids": (uuid4(), Decimal(1))}
+
+
+class LinkedPoll(Poll):
+    url: pydantic.HttpUrl
+
+
+class OldPoll(pydantic.v1.BaseModel, keep_untouched=(functools.cached_property,)):
+    votes: list[str]
+
+    @functools.cached_property
+    def counts(self):
+        return Counter(self.votes)
+
+
+class Page(pydantic.BaseModel):
+    """Needs its client for the next page, as the page of an SDK does."""
+
+    data: list[int]
+    _fetch_more: Any = None
+
+
+class SyncPage(Page):
+    def __iter__(self):
+        return iter(self.data + self._fetch_more())
+
+
+class AsyncPage(Page):
+    async def __aiter__(self):
+        for each in self.data + self._fetch_more():
+            yield each
+
+
 class ModelTest(ClusterTest):
     def results(self, value):
         """Returns what the first caller gets, and a replay."""
@@ -181,6 +241,31 @@ class Models(ModelTest):
         for got in self.results(value):
             self.assertEqual(got.model_dump(), {"net": 1, "gross": 2, "copy": 3})
             self.assertEqual(got.reference, reference)
+
+    def test_a_cached_property_that_would_lose_its_type_is_computed_again(self):
+        votes = ["tea", "tea"]
+        for poll in Poll(votes=votes), LinkedPoll(votes=votes, url="https://example.com/a"), OldPoll(votes=votes):
+            with self.subTest(type(poll).__name__):
+                self.assertEqual(poll.counts["tea"], 2)
+                self.assertEqual([(got.counts["tea"], got.counts["milk"]) for got in self.results(poll)], [(2, 0)] * 2)
+
+    def test_only_the_cached_properties_that_cannot_be_saved_are_computed_again(self):
+        poll = Poll(votes=["tea"])
+        types = {name: type(getattr(poll, name)) for name in ("tally", "groups", "mutex", "circle", "reference")}
+        for got in self.results(poll):
+            self.assertEqual({name: type(getattr(got, name)) for name in types}, types)
+            self.assertEqual([type(group) for group in got.groups], [defaultdict, OrderedDict])
+            self.assertIs(got.circle[0], got)
+            self.assertEqual(got.reference, poll.reference)
+
+    def test_the_first_caller_can_go_on_with_a_page(self):
+        for page in SyncPage(data=[1]), AsyncPage(data=[1]):
+            with self.subTest(type(page).__name__):
+                page._fetch_more = lambda: [2]
+                with self.assertWarnsRegex(RuntimeWarning, "private attributes"):
+                    first, replay = self.results({"page": page})
+                self.assertIs(first["page"], page)
+                self.assertEqual(replay["page"].data, [1])
 
     def test_an_extra_of_pydantic_1_whose_name_begins_with_an_underscore(self):
         results = self.results(OldDocument(cents=5, _id="a1"))

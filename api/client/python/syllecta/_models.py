@@ -59,6 +59,10 @@ def has_own_iter(cls: Any) -> bool:
     return getattr(cls.__iter__, "__module__", None) not in ("pydantic.main", "pydantic.v1.main")
 
 
+def is_cached_property(cls: Any, name: str) -> bool:
+    return name not in declared_fields(cls) and isinstance(getattr(cls, name, None), functools.cached_property)
+
+
 def is_hidden_by_iter(model: Any, name: str) -> bool:
     """Reports whether iterating over the model yields pairs of a name and a value, but none for this field."""
     try:
@@ -92,7 +96,7 @@ def _construct(cls: Any, declared: dict[str, Any], fields: dict[str, object], gi
     for name, each in fields.items():
         if name in declared:
             continue
-        if _rows.is_relationship(cls, name) or isinstance(getattr(cls, name, None), functools.cached_property):
+        if _rows.is_relationship(cls, name) or is_cached_property(cls, name):
             vars(model)[name] = each
         else:
             extras[name] = each

@@ -109,7 +109,7 @@ def _dump_with_types(value: object) -> Saved:
     layout = zlib.compress(bytes(indexes[tag] for tag in writer.tags))
     headers = {TYPES: list(indexes), LAYOUT: base64.b64encode(layout).decode()}
     restored = _Reader(headers, writer.classes).read(json.loads(body))
-    return Saved(body, headers, value if writer.has_live_row else restored, writer.losses)
+    return Saved(body, headers, value if writer.needs_original else restored, writer.losses)
 
 
 class _Writer:
@@ -118,9 +118,10 @@ class _Writer:
         self.tags: list[str] = []
         self.classes: dict[str, Any] = {}
         self.losses: set[str] = set()
-        # Is set if a required field had to be loaded. The first caller then gets the row itself, because programs rely on
-        # its session, for example to load a relationship.
-        self.has_live_row = False
+        self.has_exact_types = True
+        # Says that the first caller gets the value itself, because programs rely on a part that is not saved. A row needs its
+        # session to load a relationship, and the page of an SDK needs its client to fetch the next page.
+        self.needs_original = False
 
     def write(self, value: Any) -> object:
         cls = type(value)
@@ -151,6 +152,7 @@ class _Writer:
 
     def _tag(self, tag: str, cls: type, base: type) -> None:
         self.tags.append(tag)
+        self.has_exact_types &= cls is base
         if cls not in (base, OrderedDict, defaultdict):
             self.losses.add(f"{cls.__name__} becomes a plain {base.__name__}")
 
@@ -182,6 +184,7 @@ class _Writer:
             return {field: self.write(each) for field, each in _classes.fields_of(value, self.losses).items()}
         if _models.has_private_attributes(value):
             self.losses.add(f"the private attributes of {type(value).__name__} are not saved")
+            self.needs_original |= _models.has_own_iter(type(value)) or hasattr(type(value), "__aiter__")
         try:
             if getattr(value, "__pydantic_root_model__", False):
                 self.tags[at] = f"root-model {name}"
@@ -197,6 +200,8 @@ class _Writer:
     def _write_model(self, model: Any) -> dict[str, object]:
         cls = type(model)
         fields = _models.fields_of(model, self.losses)
+        if self._drops_fields:
+            fields = _without_lossy_caches(cls, fields)
         unloaded = _models.missing_fields(model)
         if unloaded:
             fields |= self._load(model, unloaded)
@@ -224,7 +229,7 @@ class _Writer:
             is_required = _models.is_required(cls, name)
             if name in vars(model):
                 loaded[name] = vars(model)[name]
-                self.has_live_row |= is_required
+                self.needs_original |= is_required
             elif is_required:
                 raise ValueError(f"the field {name} of {cls.__name__} is missing, because {cause}")
             else:
@@ -239,22 +244,36 @@ class _Writer:
 
 def _must_drop(model: Any, name: str, value: object, *, was_unloaded: bool) -> bool:
     """Reports whether to leave out a field that cannot be saved. If the model does not show it, it must not cost the whole result."""
-    if _models.is_required(type(model), name) or _fits(value):
+    if _models.is_required(type(model), name) or _try_writing(value):
         return False
     return was_unloaded or _models.is_hidden_by_iter(model, name)
 
 
-def _fits(value: object) -> bool:
+def _try_writing(value: object) -> _Writer | None:
+    """Returns the writer that has written the value, or None if the value cannot be written or is too large."""
     writer = _Writer(drops_fields=False)  # or each level of a cycle would try again
     try:
-        return len(_json.encode(writer.write(value)).encode()) < MAX_OPTIONAL_FIELD_BYTES
+        size = len(_json.encode(writer.write(value)).encode())
     except Exception:
-        return False
+        return None
+    return writer if size < MAX_OPTIONAL_FIELD_BYTES else None
+
+
+def _without_lossy_caches(cls: type, fields: dict[str, object]) -> dict[str, object]:
+    """Leaves out each cached property that would come back changed, such as a Counter. The restored model computes it again."""
+    return {name: each for name, each in fields.items() if not _models.is_cached_property(cls, name) or _is_lossless(each)}
+
+
+def _is_lossless(value: object) -> bool:
+    writer = _try_writing(value)
+    return writer is not None and writer.has_exact_types and not writer.losses
 
 
 def _reads_back(model: Any, text: str) -> bool:
+    cls = type(model)
     try:
-        return _models.fields_of(type(model).model_validate_json(text), set()) == _models.fields_of(model, set())
+        restored = _models.fields_of(cls.model_validate_json(text), set())
+        return _without_lossy_caches(cls, restored) == _without_lossy_caches(cls, _models.fields_of(model, set()))
     except ValueError:  # its message has the model's data
         return False
 
