@@ -87,6 +87,7 @@
 //	/file      the file, with the framework's function for files
 //	/large     the file's bytes, from memory
 //	/stream    a stream of text/plain; each chunk is the response to a POST to <script>/chunk, and an empty one ends the stream
+//	/bank      402, whose body is the response to a POST to <script>/bank; the status is set only when that response arrives
 //	/error     402, as the framework's error or exception for a status
 //	/failure   an unexpected error or exception, which becomes a 500
 //

@@ -30,6 +30,7 @@ const (
 	streamChunks = 4
 	chunkPause   = 40 * time.Millisecond  // makes a stream outlast the 100 ms for which the TypeScript middleware holds it back
 	blindPause   = 200 * time.Millisecond // lets a server notice a disconnect that it cannot report
+	bankPause    = 6 * time.Second        // is longer than any middleware lets a body be silent after its caller has left
 )
 
 // signal is an event that happens once.
@@ -51,10 +52,11 @@ type leavingCall struct {
 	runs                atomic.Int32
 	chunks, retryChunks atomic.Int32 // how many chunks the handlers of the first request and of retries have asked for
 	leftAt              time.Time
+	hasLeft             atomic.Bool
 
 	// These signals are about the first request. The handlers of retries never wait.
 	running, mayRespond    signal
-	streaming, mayContinue signal // the handler has sent one chunk, and waits for the second
+	streaming, mayContinue signal // the handler waits for its second chunk, or for the bank
 	seenLeaving            signal
 }
 
@@ -66,6 +68,7 @@ func (c leavingCell) newCall(t *testing.T) *leavingCall {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /{caller}/run", call.serveRun)
 	mux.HandleFunc("POST /{caller}/chunk", call.serveChunk)
+	mux.HandleFunc("POST /{caller}/bank", call.serveBank)
 	mux.HandleFunc("POST /first/left", func(http.ResponseWriter, *http.Request) { call.seenLeaving.fire() })
 	mux.HandleFunc("POST /retry/left", func(http.ResponseWriter, *http.Request) {})
 	script := httptest.NewServer(mux)
@@ -105,6 +108,18 @@ func (c *leavingCall) serveChunk(w http.ResponseWriter, r *http.Request) {
 	} else if size := c.column.size / streamChunks; i < streamChunks {
 		w.Write(c.content.bytes[i*size:][:size])
 	}
+}
+
+// serveBank is slow only for a caller who has left, because no middleware limits the time of a caller who stays.
+func (c *leavingCall) serveBank(w http.ResponseWriter, r *http.Request) {
+	if r.PathValue("caller") == "first" {
+		c.streaming.fire()
+		<-c.mayContinue.fired
+		if c.hasLeft.Load() {
+			time.Sleep(bankPause)
+		}
+	}
+	io.WriteString(w, "no funds")
 }
 
 // release lets the handler run to its end.
@@ -185,6 +200,7 @@ func (c *leavingCall) begin(t *testing.T) (responding signal, leave func()) {
 	conn := receive(t, "the connection", connections)
 	return responding, func() {
 		c.leftAt = time.Now()
+		c.hasLeft.Store(true)
 		if c.row.protocol != h2cReset {
 			conn.Close()
 		}
@@ -201,9 +217,16 @@ func (c *leavingCall) leaveDuringHandler(t *testing.T) {
 
 // leaveDuringBody leaves after the first byte. Only a stream or a huge body is certain to be unfinished by then. A shorter
 // response may be in the connection's buffers, so its cell shows only that a late disconnect does no harm.
+// If the response comes from the bank, the caller leaves while the handler waits for the first byte.
 func (c *leavingCall) leaveDuringBody(t *testing.T) {
 	c.mayRespond.fire()
 	responding, leave := c.begin(t)
+	if c.waitsForBank() {
+		receive(t, "the request to the bank", c.streaming.fired)
+		leave()
+		c.releaseAfterDisconnect(t)
+		return
+	}
 	isStream := strings.HasPrefix(c.column.route, "stream")
 	if isStream {
 		receive(t, "the first chunk", c.streaming.fired)

@@ -67,6 +67,8 @@ func respondInFiber(c fiber.Ctx) error {
 		})
 	case "/large":
 		return c.Send(assert.MustGet(os.ReadFile(path)))
+	case "/bank":
+		return c.Status(http.StatusPaymentRequired).Send(askScript(c.Context(), script, "bank"))
 	case "/error":
 		return fiber.NewError(http.StatusPaymentRequired, "no funds")
 	}

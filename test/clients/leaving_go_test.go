@@ -27,7 +27,7 @@ func init() {
 	netHTTP := func(name string, protocol callerProtocol) leavingRow {
 		return leavingRow{
 			name: name, start: servesGo(leavingNetHTTP), protocol: protocol,
-			variants: []string{"stream/forwarded", "file/forwarded"}, endless: []string{"stream", "stream/forwarded"},
+			variants: []string{"stream/forwarded", "file/forwarded", "bank/forwarded"}, endless: []string{"stream", "stream/forwarded"},
 		}
 	}
 	framework := func(name string, app func(protector) http.Handler) leavingRow {
@@ -85,6 +85,10 @@ func doWork(r *http.Request) string {
 	return string(askScript(r.Context(), r.Header.Get("X-Script"), "run"))
 }
 
+func askBank(r *http.Request) []byte {
+	return askScript(r.Context(), r.Header.Get("X-Script"), "bank")
+}
+
 func chunksOf(ctx context.Context, script string) iter.Seq[[]byte] {
 	return func(yield func([]byte) bool) {
 		for {
@@ -132,6 +136,8 @@ func leavingNetHTTP(protect protector) http.Handler {
 			writeChunks(w, r)
 		case "/large":
 			w.Write(assert.MustGet(os.ReadFile(path)))
+		case "/bank":
+			http.Error(w, string(askBank(r)), http.StatusPaymentRequired)
 		case "/error":
 			http.Error(w, "no funds", http.StatusPaymentRequired)
 		case "/failure":
@@ -193,6 +199,8 @@ func leavingEcho(mount func(*echo.Echo, protector)) func(protector) http.Handler
 				return c.Stream(http.StatusOK, "text/plain", reader)
 			case "/large":
 				return c.Blob(http.StatusOK, "text/plain", assert.MustGet(os.ReadFile(path)))
+			case "/bank":
+				return c.Blob(http.StatusPaymentRequired, "text/plain", askBank(r))
 			case "/error":
 				return echo.NewHTTPError(http.StatusPaymentRequired, "no funds")
 			}
@@ -229,6 +237,8 @@ func leavingEcho5(protect protector) http.Handler {
 			return c.Stream(http.StatusOK, "text/plain", reader)
 		case "/large":
 			return c.Blob(http.StatusOK, "text/plain", assert.MustGet(os.ReadFile(path)))
+		case "/bank":
+			return c.Blob(http.StatusPaymentRequired, "text/plain", askBank(r))
 		case "/error":
 			return echo5.NewHTTPError(http.StatusPaymentRequired, "no funds")
 		}
@@ -266,6 +276,8 @@ func leavingGin(protect protector) http.Handler {
 			c.DataFromReader(http.StatusOK, -1, "text/plain", reader, nil)
 		case "/large":
 			c.Data(http.StatusOK, "text/plain", assert.MustGet(os.ReadFile(path)))
+		case "/bank":
+			c.Data(http.StatusPaymentRequired, "text/plain", askBank(c.Request))
 		case "/error":
 			c.AbortWithStatusJSON(http.StatusPaymentRequired, "no funds")
 		case "/failure":

@@ -73,6 +73,7 @@ var leavingColumns = []leavingColumn{
 	{"huge-stream", "stream", []int{200}, 1_200_000},
 	{"large", "large", []int{200}, maxSavedBytes},
 	{"huge", "large", []int{200}, hugeBytes},
+	{"slow-first-byte", "bank", []int{402}, 0},
 	{"error", "error", []int{402}, 0},
 	{"failure", "failure", []int{500}, 0},
 }
@@ -154,29 +155,42 @@ const (
 
 func (c leavingCell) test(t *testing.T) {
 	want := c.stay(t)
+	var moments sync.WaitGroup
 	for moment, leave := range map[string]func(*leavingCall, *testing.T){
 		"handler": (*leavingCall).leaveDuringHandler,
 		"body":    (*leavingCall).leaveDuringBody,
 	} {
-		t.Run(moment, func(t *testing.T) {
-			mayOmit := c.row.omits[c.column.name+"/"+moment] != ""
-			for attempt := 1; ; attempt++ {
-				call := c.newCall(t)
-				leave(call, t)
-				got := call.retryUntilFinished(t)
-				if c.row.unsaved[c.column.name] != "" && got.status >= http.StatusInternalServerError {
-					got.body = want.body // the framework's message depends on whether the retry has waited
-				}
-				err := got.compare(want, mayOmit)
-				lacksOnlyBody := err != nil && got.compare(want, true) == nil
-				mayBeLate := lacksOnlyBody && time.Since(call.leftAt) >= shortestGrace
-				if !mayBeLate || attempt == maxLateAttempts {
-					assert.Must(t, err)
-					return
-				}
-				t.Log("trying again, because the machine may have been too slow for the body:", err)
-			}
-		})
+		run := func() {
+			t.Run(moment, func(t *testing.T) { c.testMoment(t, moment, leave, want) })
+		}
+		if c.waitsForBank() {
+			moments.Go(run) // both moments spend their time in bankPause
+		} else {
+			run()
+		}
+	}
+	moments.Wait()
+}
+
+func (c leavingCell) waitsForBank() bool { return strings.HasPrefix(c.column.route, "bank") }
+
+func (c leavingCell) testMoment(t *testing.T, moment string, leave func(*leavingCall, *testing.T), want outcome) {
+	mayOmit := c.row.omits[c.column.name+"/"+moment] != ""
+	for attempt := 1; ; attempt++ {
+		call := c.newCall(t)
+		leave(call, t)
+		got := call.retryUntilFinished(t)
+		if c.row.unsaved[c.column.name] != "" && got.status >= http.StatusInternalServerError {
+			got.body = want.body // the framework's message depends on whether the retry has waited
+		}
+		err := got.compare(want, mayOmit)
+		lacksOnlyBody := err != nil && got.compare(want, true) == nil
+		mayBeLate := lacksOnlyBody && time.Since(call.leftAt) >= shortestGrace
+		if !mayBeLate || attempt == maxLateAttempts {
+			assert.Must(t, err)
+			return
+		}
+		t.Log("trying again, because the machine may have been too slow for the body:", err)
 	}
 }
 

@@ -17,7 +17,7 @@ func init() {
 			variants: []string{"stream/helper"}, blind: "a listener on the request's signal could change what the runtime does",
 		}
 	}
-	fastify := []string{"json/callback", "empty/send", "stream/web", "stream/response"}
+	fastify := []string{"json/callback", "empty/send", "stream/web", "stream/response", "bank/web"}
 	leavingRows = append(leavingRows,
 		onNode("express", "express", http1, "file/download", "stream/pipeline", "stream/web", "stream/write"),
 		onNode("fastify", "fastify", http1, fastify...),

@@ -1,6 +1,5 @@
 // What TestCallerLeaves cannot say about clients that leave: slow and broken bodies, listeners, and the neighbours of the middleware.
 import assert from "node:assert/strict"
-import { createHash } from "node:crypto"
 import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import { request, type RequestListener, type ServerResponse } from "node:http"
@@ -10,18 +9,23 @@ import { pipeline } from "node:stream/promises"
 import { describe, test } from "node:test"
 import { setTimeout as sleep } from "node:timers/promises"
 import { fileURLToPath } from "node:url"
+import { getRequestListener } from "@hono/node-server"
+import { streamText } from "ai"
+import { MockLanguageModelV3 } from "ai/test"
 import express, { type RequestHandler } from "express"
 import { fastify } from "fastify"
+import { Hono, type Handler } from "hono"
+import { stream, streamSSE } from "hono/streaming"
 import { idempotency as forExpress } from "syllecta/express"
 import { idempotency as forFastify } from "syllecta/fastify"
 import { idempotency as forFetch } from "syllecta/fetch"
-import { latch, listen, newKey, until, untilState } from "./fixtures.js"
+import { idempotency as forHono } from "syllecta/hono"
+import { latch, listen, newKey, until } from "./fixtures.js"
 import { syllecta } from "./shop.js"
 
 const options = { scope: "http", principal: () => "alice", waitMs: 60_000 }
 const protect = forExpress(syllecta, options)
 const compression: RequestHandler = createRequire(import.meta.url)("compression")({ threshold: 0 })
-const untilKey = (key: string, state: string) => untilState("http", `${createHash("sha256").update("alice").digest("hex").slice(0, 32)}:${key}`, state)
 const inExpress = (...handlers: RequestHandler[]) => express().set("env", "test").post("/", ...handlers)
 
 /** replayOf returns the body of a replay, or "omitted". */
@@ -76,7 +80,7 @@ describe("after the client has left", { concurrency: true }, () => {
     const source = new PassThrough()
     const replay = await leaveAndRetry((leave) => inExpress(protect, async (_, res) => {
       void leave()
-      await pipeline(source, res)
+      await pipeline(source, res.writeHead(200))
     }))
     assert.equal(replay, "omitted")
     await until(() => source.destroyed)
@@ -92,6 +96,16 @@ describe("after the client has left", { concurrency: true }, () => {
       assert.equal(replay, "omitted")
     })
   }
+
+  test("express: a body that ends later, without more data, is not replayed as complete", async () => {
+    const replay = await leaveAndRetry((leave) => inExpress(protect, async (_, res) => {
+      res.write("pa")
+      await leave()
+      await sleep(10)
+      res.end()
+    }))
+    assert.equal(replay, "omitted")
+  })
 
   test("express: a handler that has not begun to respond hears of it at once, and each listener only once", async () => {
     const calls = { early: 0, late: 0 }
@@ -206,6 +220,72 @@ describe("after the client has left", { concurrency: true }, () => {
       assert.equal(replay, "paid")
     }
   })
+
+  test("fastify: a web stream that ends before its first chunk is not replayed as complete", async () => {
+    const replay = await leaveAndRetry(async (leave) => {
+      const app = fastify().register(forFastify(syllecta, options))
+      app.post("/", async () => new ReadableStream({ pull: (controller) => leave().then(() => controller.close()) }))
+      return (await app.ready()).routing
+    })
+    assert.equal(replay, "omitted")
+  })
+})
+
+/** stalledModel sends one word, and then waits. Like a provider of the AI SDK, it wraps the reason of an abort in an error of its own. */
+const stalledModel = () => new MockLanguageModelV3({
+  doStream: async ({ abortSignal }) => ({
+    stream: new ReadableStream({
+      start(controller) {
+        controller.enqueue({ type: "text-start", id: "1" })
+        controller.enqueue({ type: "text-delta", id: "1", delta: "word" })
+        abortSignal!.addEventListener("abort", () => controller.error(new Error("cannot read the response", { cause: abortSignal!.reason })))
+      },
+    }),
+  }),
+})
+
+const askModel = (abortSignal: AbortSignal) => streamText({ model: stalledModel(), prompt: "hello", abortSignal, onError() {} })
+
+/** readUntilWord returns once the response has shown the text "word". */
+async function readUntilWord(response: Response): Promise<void> {
+  const reader = response.body!.getReader()
+  let text = ""
+  while (!text.includes("word")) text += Buffer.from((await reader.read()).value!)
+  reader.releaseLock()
+}
+
+describe("hono: a stream that stops because its client has left is replayed without its body", { concurrency: true }, () => {
+  const handlers: Record<string, Handler> = {
+    "streamSSE returns": (c) => streamSSE(c, async (events) => {
+      while (!c.req.raw.signal.aborted) {
+        await sleep(10)
+        await events.writeSSE({ data: "word" })
+      }
+    }),
+    "streamSSE throws": (c) => streamSSE(c, async (events) => {
+      await events.writeSSE({ data: "word" })
+      await once(c.req.raw.signal, "abort")
+      throw new Error("the client has left")
+    }, async () => {}),
+    "stream returns after a pause": (c) => stream(c, async (body) => {
+      await body.write("word")
+      await once(c.req.raw.signal, "abort")
+      await sleep(10)
+    }),
+    "the AI SDK sends text": (c) => askModel(c.req.raw.signal).toTextStreamResponse(),
+    "the AI SDK sends events": (c) => askModel(c.req.raw.signal).toUIMessageStreamResponse(),
+  }
+  for (const [name, handler] of Object.entries(handlers)) {
+    test(name, async () => {
+      const app = new Hono().post("/", forHono(syllecta, { ...options, leaseMs: 5000 }), handler)
+      const url = await listen(getRequestListener(app.fetch, { overrideGlobalObjects: false }))
+      const init = { method: "POST", headers: { "idempotency-key": newKey() } }
+      const client = new AbortController()
+      await readUntilWord(await fetch(url, { ...init, signal: client.signal }))
+      client.abort()
+      assert.equal(await replayOf(fetch(url, init)), "omitted")
+    })
+  }
 })
 
 test("express: a stream that many responses share does not collect a wrapper for each", async () => {
@@ -265,8 +345,62 @@ describe("fetch: after the request's signal has been aborted", { concurrency: tr
     assert.equal(await retry(), "omitted")
   })
 
-  test("a body that fails for another reason counts as a crash", async () => {
-    const { key } = await abortDuring(reacting((controller) => controller.error(new Error("the disk has failed"))), 1000)
-    await untilKey(key, "lapsed")
+  test("a body that fails with an error of its own does not free the key", async () => {
+    const { retry } = await abortDuring(reacting((controller) => controller.error(new Error("cannot read the model's response"))), 5000)
+    assert.equal(await retry(), "omitted")
+  })
+
+  test("a body that the signal ends later is not replayed as complete", async () => {
+    const { retry } = await abortDuring(reacting((controller) => setTimeout(() => controller.close(), 10)))
+    assert.equal(await retry(), "omitted")
+  })
+
+  test("an answer of the AI SDK is not replayed as complete", async () => {
+    const { retry } = await abortDuring((signal) => askModel(signal).toTextStreamResponse().body!)
+    assert.equal(await retry(), "omitted")
+  })
+})
+
+describe("fetch: a body that ends without more data is not replayed as complete", { concurrency: true }, () => {
+  /** routeOf returns a function that sends the same request each time. */
+  function routeOf(bodyOf: () => ReadableStream) {
+    const headers = { "idempotency-key": newKey() }
+    const route = forFetch(syllecta, options, () => new Response(bodyOf()))
+    return (signal?: AbortSignal) => route(new Request("http://shop/", { method: "POST", headers, signal }))
+  }
+
+  test("if the client had left before the response", async () => {
+    const client = new AbortController()
+    const send = routeOf(() => {
+      client.abort()
+      return ReadableStream.from([])
+    })
+    await send(client.signal)
+    assert.equal(await replayOf(send()), "omitted")
+  })
+
+  test("if the client leaves while the start of the body is held back", async () => {
+    const client = new AbortController()
+    async function* stopping() {
+      yield Buffer.from("pa")
+      await sleep(1)
+      client.abort()
+    }
+    const send = routeOf(() => ReadableStream.from(stopping()))
+    await send(client.signal)
+    assert.equal(await replayOf(send()), "omitted")
+  })
+
+  test("if the runtime only cancels the response, as Deno does", async () => {
+    const left = latch()
+    async function* stopping() {
+      yield Buffer.from("pa")
+      await left
+    }
+    const send = routeOf(() => ReadableStream.from(stopping()))
+    const cancelling = (await send()).body!.cancel()
+    left.open()
+    await cancelling
+    assert.equal(await replayOf(send()), "omitted")
   })
 })

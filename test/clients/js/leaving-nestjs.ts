@@ -1,11 +1,12 @@
 // The application for callers who leave in NestJS.
 import { createReadStream } from "node:fs"
 import { readFile } from "node:fs/promises"
-import type { RequestListener } from "node:http"
-import { Controller, Headers, HttpCode, HttpException, Module, Post, Redirect, StreamableFile, type NestInterceptor } from "@nestjs/common"
+import type { RequestListener, ServerResponse } from "node:http"
+import { Readable } from "node:stream"
+import { Controller, Headers, HttpCode, HttpException, Module, Post, Redirect, Res, StreamableFile, type NestInterceptor } from "@nestjs/common"
 import { NestFactory } from "@nestjs/core"
 import { idempotency } from "syllecta/express"
-import { newClient, nodeStream, options, order, run } from "./leaving-script.js"
+import { bankResponse, newClient, nodeStream, options, order, run } from "./leaving-script.js"
 
 const Script = Headers("x-script")
 const text = () => ({ type: "text/plain" }) // StreamableFile changes its options
@@ -47,6 +48,13 @@ class Orders {
   async stream(@Script script: string) {
     await run(script)
     return new StreamableFile(nodeStream(script), text())
+  }
+
+  @Post("bank")
+  async bank(@Script script: string, @Res({ passthrough: true }) res: ServerResponse) {
+    await run(script)
+    const body = bankResponse(script, (status) => (res.statusCode = status))
+    return new StreamableFile(Readable.from(body), text())
   }
 
   @Post("error")

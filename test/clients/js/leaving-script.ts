@@ -7,7 +7,7 @@ export const options = { scope: "http", principal: () => "ann" }
 export const order = { "x-order": "7" }
 export const plainText = { "content-type": "text/plain" }
 
-export async function ask(script: unknown, step: "run" | "chunk" | "left"): Promise<Buffer> {
+export async function ask(script: unknown, step: "run" | "chunk" | "bank" | "left"): Promise<Buffer> {
   const response = await fetch(`${script}/${step}`, { method: "POST" })
   return Buffer.from(await response.arrayBuffer())
 }
@@ -23,6 +23,13 @@ export async function* chunks(script: unknown): AsyncGenerator<Buffer> {
 }
 
 export const nodeStream = (script: unknown) => Readable.from(chunks(script), { objectMode: false })
+
+/** bankResponse is a body that can be handed over before its status is known. It calls setStatus just before its first byte. */
+export async function* bankResponse(script: unknown, setStatus: (status: number) => unknown): AsyncGenerator<Buffer> {
+  const body = await ask(script, "bank")
+  setStatus(402)
+  yield body
+}
 
 export function webStream(source: AsyncIterable<Uint8Array>): ReadableStream<Uint8Array> {
   const iterator = source[Symbol.asyncIterator]()

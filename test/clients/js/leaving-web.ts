@@ -1,14 +1,17 @@
 // The applications for callers who leave that run on every runtime.
-import { createReadStream } from "node:fs"
+import { createReadStream, statSync } from "node:fs"
 import { readFile } from "node:fs/promises"
 import { Hono } from "hono"
 import { HTTPException } from "hono/http-exception"
 import { stream } from "hono/streaming"
 import { idempotency as forFetch } from "syllecta/fetch"
 import { idempotency as forHono } from "syllecta/hono"
-import { chunks, newClient, options, order, plainText, run, webStream } from "./leaving-script.js"
+import { ask, chunks, newClient, options, order, plainText, run, webStream } from "./leaving-script.js"
 
 type App = (request: Request) => Response | Promise<Response>
+
+/** headersOf names the length, as a file server does. Otherwise, a disconnect just before the end of the file would cost the body. */
+const headersOf = (file: string) => ({ ...plainText, "content-length": String(statSync(file).size) })
 
 export function honoApp(): App {
   const app = new Hono<{ Variables: { file: string; script?: string } }>()
@@ -21,7 +24,7 @@ export function honoApp(): App {
   app.post("/json", (c) => c.json({ paid: true }, 201))
   app.post("/empty", (c) => c.body(null, 204))
   app.post("/redirect", (c) => c.redirect("/orders/7", 303))
-  app.post("/file", (c) => c.body(webStream(createReadStream(c.var.file)), 200, plainText))
+  app.post("/file", (c) => c.body(webStream(createReadStream(c.var.file)), 200, headersOf(c.var.file)))
   app.post("/large", async (c) => c.body(await readFile(c.var.file), 200, plainText))
   app.post("/stream", (c) => c.body(webStream(chunks(c.var.script)), 200, plainText))
   app.post("/stream/helper", (c) => {
@@ -30,6 +33,7 @@ export function honoApp(): App {
       for await (const chunk of chunks(c.var.script)) await body.write(chunk)
     })
   })
+  app.post("/bank", async (c) => c.body(await ask(c.var.script, "bank"), 402, plainText))
   app.post("/error", () => Promise.reject(new HTTPException(402, { message: "declined" })))
   app.post("/failure", () => Promise.reject(new Error("the handler fails on purpose")))
   return app.fetch
@@ -44,9 +48,10 @@ export function fetchApp(): App {
       "/json": () => Response.json({ paid: true }, { status: 201, headers: order }),
       "/empty": () => new Response(null, { status: 204, headers: order }),
       "/redirect": () => Response.redirect("https://example.com/orders/7", 303),
-      "/file": () => new Response(webStream(createReadStream(file)), { headers }),
+      "/file": () => new Response(webStream(createReadStream(file)), { headers: { ...order, ...headersOf(file) } }),
       "/large": async () => new Response(await readFile(file), { headers }),
       "/stream": () => new Response(webStream(chunks(script)), { headers }),
+      "/bank": async () => new Response(await ask(script, "bank"), { status: 402, headers }),
       "/error": () => new Response("declined", { status: 402, headers }),
       "/failure": () => Promise.reject(new Error("the handler fails on purpose")),
     }

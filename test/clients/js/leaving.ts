@@ -7,10 +7,11 @@ import { createServer, type Server } from "node:http"
 import { createServer as createHTTP2Server } from "node:http2"
 import { createRequire } from "node:module"
 import type { AddressInfo } from "node:net"
+import { Readable } from "node:stream"
 import { pipeline } from "node:stream/promises"
 import { fileURLToPath } from "node:url"
 import type { FastifyReply } from "fastify"
-import { chunks, newClient, nodeStream, options, order, plainText, reportLeaving, run, webStream } from "./leaving-script.js"
+import { bankResponse, chunks, newClient, nodeStream, options, order, plainText, reportLeaving, run, webStream } from "./leaving-script.js"
 
 const declined = () => Object.assign(new Error("declined"), { statusCode: 402 })
 const failure = () => new Error("the handler fails on purpose")
@@ -42,6 +43,7 @@ async function expressServer(): Promise<Server> {
     }
     res.end()
   })
+  app.post("/bank", (_, res) => Readable.from(bankResponse(res.locals.script, (status) => res.status(status))).pipe(res.type("text")))
   app.post("/error", () => Promise.reject(declined()))
   app.post("/failure", () => Promise.reject(failure()))
   return createServer(app)
@@ -70,6 +72,9 @@ async function fastifyServer(http2: boolean): Promise<Server> {
   route("/stream", (reply, _, script) => reply.headers(plainText).send(nodeStream(script)))
   route("/stream/web", (reply, _, script) => reply.headers(plainText).send(webStream(chunks(script))))
   route("/stream/response", (_, __, script) => new Response(webStream(chunks(script)), { headers: plainText }))
+  const fromBank = (reply: FastifyReply, script: unknown) => bankResponse(script, (status) => reply.code(status))
+  route("/bank", (reply, _, script) => reply.headers(plainText).send(Readable.from(fromBank(reply, script))))
+  route("/bank/web", (reply, _, script) => reply.headers(plainText).send(webStream(fromBank(reply, script))))
   route("/error", () => Promise.reject(declined()))
   route("/failure", () => Promise.reject(failure()))
   app.post("/json/callback", async (request, reply) => {

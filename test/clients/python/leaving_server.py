@@ -35,6 +35,10 @@ def work(request: Any) -> Path:
     return Path(ask(request.headers["x-script"], "run").decode())
 
 
+def ask_bank(request: Any) -> bytes:
+    return ask(request.headers["x-script"], "bank")
+
+
 def chunks(request: Any) -> Iterator[bytes]:
     while chunk := ask(request.headers["x-script"], "chunk"):
         yield chunk
@@ -64,6 +68,8 @@ def starlette_response(request: Any, path: Path) -> Any:
             return StreamingResponse(async_chunks(request), headers=OWN, media_type="text/plain")
         case "/stream/sync":
             return StreamingResponse(chunks(request), headers=OWN, media_type="text/plain")
+        case "/bank":
+            return Response(ask_bank(request), 402, OWN, "text/plain")
         case "/error":
             raise HTTPException(402, "no funds", OWN)
     raise RuntimeError("a bug")
@@ -73,7 +79,8 @@ def starlette_app() -> Any:
     from starlette.applications import Starlette
 
     async def handle(request: Any) -> Any:
-        return starlette_response(request, await asyncio.to_thread(work, request))
+        path = await asyncio.to_thread(work, request)
+        return await asyncio.to_thread(starlette_response, request, path)
 
     app = Starlette()
     app.add_route("/{path:path}", handle, methods=["POST"])
@@ -132,6 +139,8 @@ def django_app() -> Any:
                 return StreamingHttpResponse(async_chunks(request), "text/plain", headers=OWN)
             case "/stream/sync":
                 return StreamingHttpResponse(chunks(request), "text/plain", headers=OWN)
+            case "/bank":
+                return HttpResponse(ask_bank(request), "text/plain", status=402, headers=OWN)
             case "/error":  # Django has no exception for 402
                 return HttpResponse("no funds", status=402, headers=OWN)
         raise RuntimeError("a bug")

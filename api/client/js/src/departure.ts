@@ -18,14 +18,6 @@ export const http2StreamOf = (res: ServerResponse): ServerHttp2Stream | undefine
 /** The response to which each stream was piped last. Many responses may share a stream, and it must not keep them all alive. */
 const readers = new WeakMap<Readable, Departure>()
 
-/** Recording is what Departure needs from the code that passes the response to the recorder. */
-interface Recording {
-  /** Says that the handler's response has neither ended nor been overtaken by a timeout's. */
-  isOpen(): boolean
-  /** Gives the recorder the status and the headers as they are now. */
-  recordHead(): void
-}
-
 /**
  * Departure keeps a response open after its client has left. Each listener still gets one "close" event: at once if it belongs to
  * earlier middleware or if the body has not begun, and otherwise when the response closes here.
@@ -34,7 +26,7 @@ export class Departure {
   readonly #res: ServerResponse
   readonly #socket: Socket
   readonly #recorder: Recorder
-  readonly #recording: Recording
+  readonly #isOpen: () => boolean
   readonly #emit: (event: string) => boolean
   readonly #earlierListeners: Set<unknown>
   #state: "connected" | "left" | "closed" = "connected"
@@ -47,19 +39,20 @@ export class Departure {
   /** What has been put off until the response closes. */
   readonly #postponed: (() => void)[] = []
 
-  constructor(res: ServerResponse, recorder: Recorder, recording: Recording) {
+  /** isOpen says that the handler's response has neither ended nor been overtaken by a timeout's. */
+  constructor(res: ServerResponse, recorder: Recorder, isOpen: () => boolean) {
     const { emit, destroy } = res
     this.#res = res
     this.#socket = res.req.socket
     this.#recorder = recorder
-    this.#recording = recording
+    this.#isOpen = isOpen
     this.#emit = (event) => emit.call(res, event)
     this.#earlierListeners = new Set(["finish", "close"].flatMap((event) => res.rawListeners?.(event) ?? [])) // a mock may lack it
 
     res.emit = (event: string, ...args: unknown[]) => {
       // HTTP/2 also emits "finish" for a response that never ended.
       const isLast = event === "close" || (event === "finish" && http2StreamOf(res) !== undefined)
-      if (isLast && this.#state === "connected" && recording.isOpen()) return this.#onDisconnect(event)
+      if (isLast && this.#state === "connected" && isOpen()) return this.#onDisconnect(event)
       return Reflect.apply(emit, res, [event, ...args])
     }
     res.destroy = (error) => {
@@ -87,15 +80,17 @@ export class Departure {
   /** noteBody says that the body has begun or has grown. A stream has begun as soon as it is handed over. */
   noteBody(): void {
     this.#hasBody = true
-    if (this.#state !== "left" || !this.#recording.isOpen()) return
-    this.#grace ??= new Grace(this.#recorder, () => this.#giveUp())
+    if (this.#state !== "left" || !this.#isOpen()) return
+    if (!this.#hasHead) return // the status may still change, so the handler counts as working
+    this.#grace ??= new Grace(this.#recorder, () => this.close())
     this.#grace.extend()
     if (!this.#recorder.keepsBody) this.#stopStandingIn() // the rest is of no use, and an endless loop must end
   }
 
   noteEnd(): void {
-    this.#grace?.noteEnd()
-    if (this.#isBrokenOff && this.#recording.isOpen()) this.#recorder.omitBody()
+    this.#grace?.cancel()
+    this.#recorder.noteEnd()
+    if (this.#isBrokenOff && this.#isOpen()) this.#recorder.omitBody()
   }
 
   /** asClosed runs one of Node's own methods, which must know that the connection is gone. */
@@ -171,10 +166,10 @@ export class Departure {
     }
 
     this.#recorder.lapseAfter() // the handler may never respond
-    void this.#recorder.ended.then(() => this.#recording.isOpen() && this.close())
+    void this.#recorder.ended.then(() => this.#isOpen() && this.close())
     if (!this.#hasBody) return
     this.noteBody()
-    if (!this.#isPiped) this.#grace?.noteDisconnect()
+    if (!this.#isPiped) this.#recorder.noteDisconnect()
     res.emit("drain") // the body may have been waiting for the client
   }
 
@@ -219,19 +214,14 @@ export class Departure {
 
   /** #awaitsBodyAlone says that the connection is gone, and that the recorder still wants the body. That can precede the "close" event. */
   #awaitsBodyAlone(): boolean {
-    return this.#socket.writable === false && this.#state !== "closed" && this.#recording.isOpen()
+    return this.#socket.writable === false && this.#state !== "closed" && this.#isOpen()
   }
 
   #onDestroy(): void {
     if (this.#state === "connected") this.#isBrokenOff ||= this.#socket.writable
     if (!this.#looksOpen) return
     // The disconnect itself may have broken the body, and that must not let the handler run again.
-    if (this.#hasHead) this.#grace?.expire()
-    this.close()
-  }
-
-  #giveUp(): void {
-    if (!this.#hasHead) this.#recording.recordHead()
+    this.#grace?.expire()
     this.close()
   }
 }

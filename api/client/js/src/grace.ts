@@ -1,7 +1,7 @@
 // How long a body may go on after its client has left. The client's retry will want it whole.
 import { inWorker } from "./plain.js"
 import type { Recorder } from "./recorder.js"
-import { after, afterThisEvent, now } from "./time.js"
+import { after, now } from "./time.js"
 
 /** A body that produces nothing for this long counts as abandoned. Its author may have stopped without a word. */
 const maxSilenceMs = 5000
@@ -15,8 +15,6 @@ export class Grace {
   readonly #recorder: Recorder
   readonly #onExpiry: () => void
   readonly #startedAt = now()
-  /** The size of the body at the disconnect. It is known only while the program reacts to that event. */
-  #sizeAtDisconnect?: number
   #cancelTimer?: () => void
   #isOver = false
 
@@ -43,20 +41,6 @@ export class Grace {
     this.#recorder.omitBody()
     this.#onExpiry()
     void this.#recorder.finish()
-  }
-
-  /** noteDisconnect is called if the client leaves in the middle of the body. Its author may hear of that, too. */
-  noteDisconnect(): void {
-    this.#sizeAtDisconnect = this.#recorder.size
-    afterThisEvent(() => (this.#sizeAtDisconnect = undefined))
-  }
-
-  /** noteEnd is called at the end of the body. An end that directly follows the disconnect is taken for a reaction to it. */
-  noteEnd(): void {
-    if (this.#isOver) return
-    this.cancel()
-    const isCutOff = this.#recorder.size === this.#sizeAtDisconnect && !this.#recorder.hasLength
-    if (isCutOff) this.#recorder.omitBody()
   }
 
   cancel(): void {

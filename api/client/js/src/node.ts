@@ -110,8 +110,7 @@ export function record(res: ServerResponse, recorder: Recorder, earlier: Fields,
   let flushed = false
   let overtaken = false
   let headLeft = false
-  const recordHead = (status = res.statusCode) => recorder.head(status, fieldsOf(res.getHeaders()), earlier)
-  const departure = new Departure(res, recorder, { isOpen: () => state === "open" && !overtaken, recordHead })
+  const departure = new Departure(res, recorder, () => state === "open" && !overtaken)
 
   function take(args: unknown[]): Buffer {
     const bytes = bytesOf(args)
@@ -136,7 +135,7 @@ export function record(res: ServerResponse, recorder: Recorder, earlier: Fields,
   res.writeHead = (status: number, ...rest: (string | OutgoingHttpHeaders | OutgoingHttpHeader[] | undefined)[]) => {
     if (res.headersSent) return Reflect.apply(writeHead, res, [status, ...rest])
     setHeaders(res, rest.find((arg) => typeof arg === "object") ?? {})
-    recordHead(status)
+    recorder.head(status, fieldsOf(res.getHeaders()), earlier)
     Reflect.apply(writeHead, res, [status, ...rest.filter((arg) => typeof arg === "string")])
     overtaken = overtakes(status)
     departure.noteHead()

@@ -48,6 +48,7 @@ export class Recorder {
   #asksAgain = false
   #chunks?: Uint8Array[] = []
   #size = 0
+  #sizeAtDisconnect?: number
   /** The size that Content-Length promises. */
   #promised = 0
   #finished?: Promise<void>
@@ -83,12 +84,24 @@ export class Recorder {
     this.bytesOfField = bytesOfField
     this.#chunks = []
     this.#size = 0
+    this.#sizeAtDisconnect = undefined
   }
 
   write(chunk: Uint8Array): void {
     this.#size += chunk.length
     if (this.#size > maxBodyBytes) this.omitBody()
     this.#chunks?.push(new Uint8Array(chunk)) // the handler may use its buffer again
+  }
+
+  /** noteDisconnect is called if the client has left before the end of the body. The body's author may hear of that, too. */
+  noteDisconnect(): void {
+    this.#sizeAtDisconnect ??= this.#size
+  }
+
+  /** noteEnd is called at the end of the body. An end without any data since the disconnect may be a reaction to it. */
+  noteEnd(): void {
+    const hasLength = this.#promised > 0 // then Content-Length shows whether the body is complete
+    if (this.#size === this.#sizeAtDisconnect && !hasLength) this.omitBody()
   }
 
   omitBody(): void {
@@ -106,11 +119,6 @@ export class Recorder {
 
   get size(): number {
     return this.#size
-  }
-
-  /** hasLength says that Content-Length shows whether the body is complete. */
-  get hasLength(): boolean {
-    return this.#promised > 0
   }
 
   get finished(): boolean {

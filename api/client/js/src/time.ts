@@ -22,15 +22,6 @@ export function afterThisTurn(action: () => void): void {
   else after(0, action)
 }
 
-const nodeProcess = globalThis.process?.getBuiltinModule?.("node:process")
-
-/** afterThisEvent calls action once the promises that follow from the current event have settled, and on Node before any other I/O. */
-export function afterThisEvent(action: () => void): void {
-  // Node runs a tick that a microtask has queued only when no microtask is left.
-  if (nodeProcess) void Promise.resolve().then(() => nodeProcess.nextTick(action))
-  else after(0, action)
-}
-
 /** A timer that is later than this shows that the event loop was blocked, or the process stopped. */
 const maxJitterMs = 250
 const catchUpMs = 1000

@@ -19,30 +19,27 @@ export async function readBytes(reader: ReadableStreamDefaultReader<Chunk>): Pro
 /** signalOf avoids Deno's signal, which is also aborted after a complete response, with a warning. Deno cancels the body itself. */
 const signalOf = (request: Request): AbortSignal | undefined => ("Deno" in globalThis ? undefined : request.signal)
 
-function isAbortOf(request: Request, error: unknown): boolean {
-  const { signal } = request
-  if (!signal?.aborted) return false
-  return error === signal.reason || (error as Error | undefined)?.name === "AbortError"
-}
-
 /** recordBody returns a copy of a body that ends only when the response is saved. length is its Content-Length, or NaN. */
 export async function recordBody(reader: ReadableStreamDefaultReader<Uint8Array>, recorder: Recorder, request: Request, length: number): Promise<BodyInit> {
+  const signal = signalOf(request)
   /** Exists once the client has left. */
   let grace: Grace | undefined
   const next = async () => {
     recorder.lapseAfter() // later middleware may drop the stream without a word
     try {
       const value = await readBytes(reader)
+      if (signal?.aborted) recorder.noteDisconnect()
       if (value) {
         recorder.write(value)
         grace?.extend()
       } else {
-        grace?.noteEnd()
+        grace?.cancel()
+        recorder.noteEnd()
       }
       return value
     } catch (error) {
-      // A body that the disconnect itself has broken must not let the handler run again.
-      if (isAbortOf(request, error)) {
+      // The disconnect itself may have broken the body, and that must not let the handler run again.
+      if (request.signal?.aborted) {
         recorder.omitBody()
         await recorder.finish()
       }
@@ -69,7 +66,6 @@ export async function recordBody(reader: ReadableStreamDefaultReader<Uint8Array>
   }
   cancelTimer()
 
-  const signal = signalOf(request)
   let output!: ReadableStreamDefaultController<Uint8Array>
   let hasEnded = false
   let cancelled: { reason: unknown } | undefined
@@ -90,6 +86,8 @@ export async function recordBody(reader: ReadableStreamDefaultReader<Uint8Array>
   /** readRest reads in place of a client that has left, as much as can be saved. */
   async function readRest() {
     if (recorder.finished) return
+    recorder.noteDisconnect()
+    if (!recorder.mayBuffer) recorder.omitBody() // a stream of events may react with a last event, and then end as if it were whole
     grace ??= new Grace(recorder, () => {
       if (!cancelled && body.locked) return // its reader decides when to stop
       cancelled ??= { reason: signal?.reason }
@@ -114,11 +112,7 @@ export async function recordBody(reader: ReadableStreamDefaultReader<Uint8Array>
   }, inWorker ? readAhead : undefined)
 
   // Next.js neither reads nor cancels the response to a client that has left.
-  const hadLeft = signal?.aborted
-  const stopListening = onAbort(signal, () => {
-    readRest().catch((error) => output.error(error))
-    if (!hadLeft) grace?.noteDisconnect()
-  })
+  const stopListening = onAbort(signal, () => void readRest().catch((error) => output.error(error)))
   void recorder.ended.then(stopListening)
   return body
 }
