@@ -54,7 +54,7 @@ class Orders {
   async bank(@Script script: string, @Res({ passthrough: true }) res: ServerResponse) {
     await run(script)
     const body = bankResponse(script, (status) => (res.statusCode = status))
-    return new StreamableFile(Readable.from(body), text())
+    return new StreamableFile(Readable.from(body, { objectMode: false }), text())
   }
 
   @Post("error")
