@@ -258,6 +258,13 @@ class Models(ModelTest):
             self.assertIs(got.circle[0], got)
             self.assertEqual(got.reference, poll.reference)
 
+    def test_a_model_that_is_validated_again_computes_all_its_cached_properties_again(self):
+        for name in "reference", "circle":
+            with self.subTest(name):
+                poll = LinkedPoll(votes=["tea"], url="https://example.com/a")
+                getattr(poll, name)
+                self.assertEqual([(got.url, name in vars(got)) for got in self.results(poll)], [(poll.url, False)] * 2)
+
     def test_the_first_caller_can_go_on_with_a_page(self):
         for page in SyncPage(data=[1]), AsyncPage(data=[1]):
             with self.subTest(type(page).__name__):

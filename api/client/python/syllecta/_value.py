@@ -270,12 +270,16 @@ def _is_lossless(value: object) -> bool:
 
 
 def _reads_back(model: Any, text: str) -> bool:
-    cls = type(model)
     try:
-        restored = _models.fields_of(cls.model_validate_json(text), set())
-        return _without_lossy_caches(cls, restored) == _without_lossy_caches(cls, _models.fields_of(model, set()))
+        return _uncached_fields(type(model).model_validate_json(text)) == _uncached_fields(model)
     except ValueError:  # its message has the model's data
         return False
+
+
+def _uncached_fields(model: Any) -> dict[str, object]:
+    """Leaves out all cached properties, because pydantic's own JSON restores none of them."""
+    fields = _models.fields_of(model, set())
+    return {name: each for name, each in fields.items() if not _models.is_cached_property(type(model), name)}
 
 
 class _Reader:
