@@ -107,6 +107,16 @@ describe("after the client has left", { concurrency: true }, () => {
     assert.equal(replay, "omitted")
   })
 
+  test("express: a body that is declared empty is replayed as complete", async () => {
+    const replay = await leaveAndRetry((leave) => inExpress(protect, async (_, res) => {
+      res.writeHead(200, { "content-length": 0 })
+      await leave()
+      await sleep(10)
+      res.end()
+    }))
+    assert.equal(replay, "")
+  })
+
   test("express: a handler that has not begun to respond hears of it at once, and each listener only once", async () => {
     const calls = { early: 0, late: 0 }
     const replay = await leaveAndRetry((leave) => inExpress(protect, async (_, res) => {
@@ -353,6 +363,17 @@ describe("fetch: after the request's signal has been aborted", { concurrency: tr
   test("a body that the signal ends later is not replayed as complete", async () => {
     const { retry } = await abortDuring(reacting((controller) => setTimeout(() => controller.close(), 10)))
     assert.equal(await retry(), "omitted")
+  })
+
+  test("a body that is declared empty is replayed as complete", async () => {
+    const client = new AbortController()
+    const route = forFetch(syllecta, options, () => {
+      client.abort()
+      return new Response("", { headers: { "content-length": "0" } })
+    })
+    const init = { method: "POST", headers: { "idempotency-key": newKey() } }
+    await route(new Request("http://shop/", { ...init, signal: client.signal }))
+    assert.equal(await replayOf(route(new Request("http://shop/", init))), "")
   })
 
   test("an answer of the AI SDK is not replayed as complete", async () => {

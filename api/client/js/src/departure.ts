@@ -89,7 +89,6 @@ export class Departure {
 
   noteEnd(): void {
     this.#grace?.cancel()
-    this.#recorder.noteEnd()
     if (this.#isBrokenOff && this.#isOpen()) this.#recorder.omitBody()
   }
 

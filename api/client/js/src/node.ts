@@ -171,6 +171,7 @@ export function record(res: ServerResponse, recorder: Recorder, earlier: Fields,
   res.end = (...args: unknown[]) => {
     if (state !== "open") return res
     const last = take(args)
+    recorder.noteEnd() // first, because the length that we add below does not show that the body is complete
     if (!res.headersSent) {
       const framed = ["content-length", "transfer-encoding", "trailer"].some((name) => res.hasHeader(name))
       if (!framed && res.statusCode !== 204 && res.statusCode !== 304) res.setHeader("content-length", last.length)

@@ -49,8 +49,8 @@ export class Recorder {
   #chunks?: Uint8Array[] = []
   #size = 0
   #sizeAtDisconnect?: number
-  /** The size that Content-Length promises. */
-  #promised = 0
+  /** The size that the status or Content-Length promises, or NaN. */
+  #promised = NaN
   #finished?: Promise<void>
   #cancelLapse?: () => void
 
@@ -72,7 +72,7 @@ export class Recorder {
   head(status: number, headers: Fields, earlier: Fields): void {
     if (this.finished) return // the save may still be reading the first head
     this.#status = status
-    this.#promised = status === 204 || status === 304 ? 0 : Number(headers["content-length"] ?? 0)
+    this.#promised = status === 204 || status === 304 ? 0 : Number(headers["content-length"] ?? NaN)
     const isOwn = (name: string) => name === "content-type" || earlier[name] !== headers[name]
     this.#headers = Object.fromEntries(Object.entries(headers).filter(([name]) => isOwn(name) && !unsavedHeaders.has(name)))
     this.#asksAgain = repeatStatuses.includes(status) || (status === 409 && "retry-after" in headers)
@@ -100,7 +100,7 @@ export class Recorder {
 
   /** noteEnd is called at the end of the body. An end without any data since the disconnect may be a reaction to it. */
   noteEnd(): void {
-    const hasLength = this.#promised > 0 // then Content-Length shows whether the body is complete
+    const hasLength = this.#promised >= 0 // then the size shows whether the body is complete
     if (this.#size === this.#sizeAtDisconnect && !hasLength) this.omitBody()
   }
 
