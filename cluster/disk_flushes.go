@@ -33,6 +33,13 @@ type flushReport struct {
 	HasSlowTime bool
 }
 
+// isSlowBeside reports whether a disk is slow or erratic, and clearly worse than the other one.
+func (r flushReport) isSlowBeside(other flushReport) bool {
+	isSlow := r.Mean > slowFlush || r.SlowTime >= minSlowTime
+	isSlower := r.Mean > 2*other.Mean || r.SlowTime > 2*other.SlowTime
+	return isSlow && isSlower
+}
+
 // flush is one write to the log that has ended.
 type flush struct {
 	began, ended time.Time

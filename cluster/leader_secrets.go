@@ -31,12 +31,18 @@ func compareMissingSecrets(a, b *Facts) int {
 		return 0
 	}
 	lacksToken := func(f *Facts) float64 { return truth(f.Secrets.ByName[adminTokenName] == "") }
-	lacksAnyKEK := func(f *Facts) float64 { return truth(len(f.KEKs.IDs) == 0) }
 	return cmp.Or(
 		cmp.Compare(a.LockedTenants, b.LockedTenants),
 		cmp.Compare(lacksToken(a), lacksToken(b)),
-		cmp.Compare(lacksAnyKEK(a), lacksAnyKEK(b)),
+		cmp.Compare(truth(leadsForUnusedKEK(b, a)), truth(leadsForUnusedKEK(a, b))),
 	)
+}
+
+// leadsForUnusedKEK reports whether a node is the better leader because, unlike the other node, it could create the first
+// source. No tenant needs its key yet, so that is not worth a slow disk, which delays every claim.
+func leadsForUnusedKEK(node, other *Facts) bool {
+	onlyNodeHasKEK := len(node.KEKs.IDs) > 0 && len(other.KEKs.IDs) == 0
+	return onlyNodeHasKEK && !node.Flushes.isSlowBeside(other.Flushes)
 }
 
 // withMostSecrets returns those of the voters that lack the fewest secrets. Any other successor would have to
@@ -59,18 +65,18 @@ func (w *capacityWatch) withMostSecrets(voters []raft.Server) []raft.Server {
 // withMoreSecrets returns the healthy voters that lack fewer secrets than this node, and that are likely to keep leadership.
 // They need not be a majority, because the followers' secrets do not matter.
 func (w *capacityWatch) withMoreSecrets() (better []raft.Server) {
-	own := w.peers.facts.get()
+	own := w.peers.introduce()
 	for _, s := range w.leadership.successors() {
 		h, known := w.peers.get(s.ID)
-		if !known || compareMissingSecrets(&h.reply.Facts, &own) >= 0 {
+		if !known || compareMissingSecrets(&h.reply.Facts, &own.Facts) >= 0 {
 			continue
 		}
 		available := !h.reply.Draining && w.peers.nodeStatus(s).Healthy
 		// If both nodes save their votes too slowly, any node may win the election, and would have to try again.
-		if w.votesLate(w.peers.flushes.report()) && w.votesLate(h.reply.Facts.Flushes) {
+		if w.votesLate(own.Facts.Flushes) && w.votesLate(h.reply.Facts.Flushes) {
 			continue
 		}
-		if available && h.reply.Facts.Room.shortage() == noShortage && w.retreats.mayLeadAgain(&h.reply, new(w.peers.introduce())) {
+		if available && h.reply.Facts.Room.shortage() == noShortage && w.retreats.mayLeadAgain(&h.reply, &own) {
 			better = append(better, s)
 		}
 	}
@@ -134,10 +140,7 @@ func (r retreats) mayLeadAgain(voter, own *PingReply) bool {
 // isWorseOff reports whether a voter, as the leader, might transfer leadership to this node because it is slow or full. It errs
 // towards yes, because a wrong no lets leadership alternate.
 func isWorseOff(voter, own *PingReply) bool {
-	theirs := voter.Facts.Flushes
-	ours := own.Facts.Flushes
-	isSlow := theirs.Mean > slowFlush || theirs.SlowTime >= minSlowTime
-	isSlower := theirs.Mean > 2*ours.Mean || theirs.SlowTime > 2*ours.SlowTime
+	isSlower := voter.Facts.Flushes.isSlowBeside(own.Facts.Flushes)
 	isFuller := !hasAmpleCapacity(voter) && hasAmpleCapacity(own)
-	return (isSlow && isSlower) || isFuller
+	return isSlower || isFuller
 }

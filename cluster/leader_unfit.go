@@ -99,7 +99,7 @@ func (w *capacityWatch) findRelief() (relief, bool) {
 	// The successor needs no ample capacity: nodes fill up alike, and a cluster that is nearly full should be fast, too.
 	to := w.fitMajority(func(h peerStatus) bool { return own.isOutrunBy(h) && h.reply.Facts.Room.shortage() == noShortage })
 	// A slow leader is better than one that rejects work for lack of a secret.
-	ownFacts := w.peers.facts.get()
+	ownFacts := w.peers.introduce().Facts
 	to = slices.DeleteFunc(to, func(s raft.Server) bool {
 		peer := w.peers.nodeStatus(s)
 		return compareMissingSecrets(&peer.Facts, &ownFacts) > 0

@@ -277,6 +277,50 @@ func TestSimSlowLeaderKeepsTheSecrets(t *testing.T) {
 	})
 }
 
+// TestSimUnusedKEKOnASlowNode has a cluster without webhooks, in which only one node could create the first source.
+func TestSimUnusedKEKOnASlowNode(t *testing.T) {
+	t.Parallel()
+	onlyToken := simSecrets{adminToken: "token"}
+	for name, slowDown := range map[string]func(*simNode){
+		"flushes of 120 ms": func(s *simNode) { setFlush(120*time.Millisecond, s) },
+		"flushes of 400 ms": func(s *simNode) { setFlush(400*time.Millisecond, s) },
+		"erratic flushes":   func(s *simNode) { makeErratic(10, 500*time.Millisecond, s) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSecrets(t, []simSecrets{allSecrets, onlyToken, onlyToken}, func(_ *testing.T, c *simCluster, nodes []*simNode) {
+				holder := nodes[0]
+				time.Sleep(simSecretsCure)
+				slowDown(holder)
+				defer c.load(1, 100*time.Millisecond)()
+				c.wantElections(1, func() {
+					c.eventually(simSlowDiskCure, "another leader", func() bool { return c.leader(nodes[1:]...) != nil })
+					time.Sleep(transferEvery + simSecretsCure)
+				})
+
+				// The third node has not seen the holder give up its leadership.
+				third := nodes[1]
+				if c.waitLeader() == third {
+					third = nodes[2]
+				}
+				c.transferTo(third)
+				c.wantLeaderToStay(transferEvery + simSecretsCure)
+
+				setFlush(simUsualFlush, holder)
+				c.eventually(simSettled, "return of leadership", func() bool { return c.leader(c.nodes...) == holder })
+			})
+		})
+	}
+	t.Run("a full leader prefers a fast voter", func(t *testing.T) {
+		withSecrets(t, []simSecrets{allSecrets, allSecrets, onlyToken}, func(_ *testing.T, c *simCluster, nodes []*simNode) {
+			setFlush(120*time.Millisecond, nodes[1])
+			defer c.load(1, 200*time.Millisecond)()
+			time.Sleep(simSecretsCure)
+			useMemory(80, nodes[0])
+			c.wantOneTransfer(nodes[2])
+		})
+	})
+}
+
 func TestSimFullLeaderAndSecrets(t *testing.T) {
 	t.Parallel()
 	t.Run("it prefers the voter that has them", func(t *testing.T) {
