@@ -18,8 +18,6 @@ type simDisk struct {
 	logstore.Store
 	flush atomic.Int64 // nanoseconds
 	rests atomic.Int64 // how often it was to note where it ends
-	// slowVotes makes a write of a term or a vote flush twice, as it does in both real stores.
-	slowVotes atomic.Bool
 
 	slowEvery atomic.Int64 // if set, only one of so many writes takes the time in the field flush
 	writes    atomic.Int64
@@ -66,11 +64,10 @@ func (d *simDisk) write() {
 	time.Sleep(took)
 }
 
+// writeState saves a term or a part of a vote. That takes two flushes, as it does in both real stores.
 func (d *simDisk) writeState() {
 	d.write()
-	if d.slowVotes.Load() {
-		d.write()
-	}
+	d.write()
 }
 
 // StoreLogs implements raft.LogStore.

@@ -217,13 +217,10 @@ func TestSimWhenANodeYields(t *testing.T) {
 	})
 }
 
-// setFlushes makes each flush of every disk take the given time, with two flushes for each write of a term or a vote.
+// setFlushes makes each flush of every disk take the given time, and gives messages the timeouts of the real transport.
 func (c *simCluster) setFlushes(flush time.Duration) {
 	c.net.realTimeouts.Store(true)
-	for _, s := range c.nodes {
-		s.log.slowVotes.Store(true)
-		s.log.flush.Store(int64(flush))
-	}
+	setFlush(flush, c.nodes...)
 }
 
 // untilAWrite returns how long it takes until one of the nodes commits a write.

@@ -218,7 +218,7 @@ func TestSimTransferAmongEqualsIsUndone(t *testing.T) {
 	t.Parallel()
 	for name, burden := range map[string]func(*simCluster){
 		"all are nearly full": func(c *simCluster) { useMemory(72, c.nodes...) },
-		"all are slow":        func(c *simCluster) { setFlush(110*time.Millisecond, c.nodes...) },
+		"all are slow":        func(c *simCluster) { c.setFlushes(110 * time.Millisecond) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSecrets(t, []simSecrets{allSecrets, noSecrets, noSecrets}, func(_ *testing.T, c *simCluster, nodes []*simNode) {
