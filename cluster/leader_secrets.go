@@ -85,7 +85,7 @@ func (w *capacityWatch) withMoreSecrets() (better []raft.Server) {
 
 // votesLate reports whether saving a vote takes longer than a candidate may wait, which is up to twice the election timeout.
 func (w *capacityWatch) votesLate(flushes flushReport) bool {
-	return flushesPerVote*flushes.Mean > 2*w.cfg.electionTimeout()
+	return writesPerVote*flushes.Mean > 2*w.cfg.electionTimeout()
 }
 
 // retreats counts how often each voter has transferred leadership to this node while it was slower or fuller than this node. Such

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -16,12 +17,17 @@ import (
 // The node never uses the transfer of leadership that is built into raft (1.8.0), because that transfer refuses writes while
 // the successor catches up. Also, a second such transfer can block for ever, and leave a leader that sends heartbeats but
 // commits nothing (hashicorp/raft #696). This file implements its own transfer, in which writes continue while the successor
-// catches up. Writes then wait once, for the entry in flight and at most one election timeout (Raft thesis, 3.10).
+// catches up. Writes then wait once, for the entry in flight and at most one election timeout (Raft thesis, 3.10). If the
+// successor's disk is slow, they also wait while it saves its vote.
 const (
 	// transferPatience is how long a successor may take to catch up. It then gets the same time again to call its election.
 	transferPatience = 5 * time.Second
-	// flushesPerVote is how often raft writes to the disk before it grants a vote: the new term, and the vote in two parts.
-	flushesPerVote = 3
+	// lastTransferPatience limits the transfer of a node that is closing, and has already tried one while it drained.
+	lastTransferPatience = time.Second
+	// writesPerVote is how often raft writes to the disk before it grants a vote: the new term, and the vote in two parts.
+	writesPerVote = 3
+	// flushesPerWrite is how often both stores flush for one of these writes.
+	flushesPerWrite = 2
 	// pollEvery is how often pollUntil checks its condition.
 	pollEvery = 5 * time.Millisecond
 )
@@ -29,8 +35,11 @@ const (
 var errNoSuccessor = errors.New("no other voter responds")
 
 // transferLeadership transfers leadership to any voter that can take it.
-func (l *leadership) transferLeadership() {
-	err := l.askToLead(context.Background(), l.successors()...)
+func (l *leadership) transferLeadership() { l.transferLeadershipUntil(context.Background()) }
+
+// transferLeadershipUntil is like transferLeadership, but stops waiting for a successor when ctx ends.
+func (l *leadership) transferLeadershipUntil(ctx context.Context) {
+	err := l.askToLead(ctx, l.successors()...)
 	if err != nil && !errors.Is(err, ErrNotLeader) && !errors.Is(err, errNoSuccessor) {
 		l.log.Warn("cannot transfer leadership", "error", err)
 	}
@@ -78,7 +87,7 @@ func (l *leadership) askToLead(ctx context.Context, candidates ...raft.Server) e
 		return errors.New("another transfer is in progress")
 	}
 	defer l.transferring.Store(false)
-	if err := l.yieldTo(to, term, ended); err != nil {
+	if err := l.yieldTo(caller, to, term, ended); err != nil {
 		return err
 	}
 
@@ -130,7 +139,7 @@ func (l *leadership) onlyOwnDiskIsSlow() bool {
 	votesLate := func(h peerStatus) bool {
 		report := h.reply.Facts.Flushes
 		stalled := report.Reported && !h.flushedSince(lastBegan)
-		return stalled || flushesPerVote*report.Mean > l.raftTimeouts.electionTimeout()
+		return stalled || writesPerVote*report.Mean > l.raftTimeouts.electionTimeout()
 	}
 	prompt := slices.DeleteFunc(l.peers.fresh(), votesLate)
 	return len(prompt) > len(l.clusterView.voters())/2
@@ -167,9 +176,9 @@ func (l *leadership) appendProbe(ctx context.Context) (keepsUp func(*PingReply) 
 func (l *leadership) hasWholeLog(r *PingReply) bool { return r.Last >= l.raft.LastIndex() }
 
 // yieldTo stops proposing new entries, waits until the successor has the whole log, and tells the successor to call an
-// election. With a complete log, the successor can win. yieldTo takes no context, because a caller that gives up halfway
-// must not make the successor lose.
-func (l *leadership) yieldTo(to raft.Server, term uint64, ended func() bool) error {
+// election. With a complete log, the successor can win. A caller that gives up halfway must not make the successor lose, so
+// yieldTo ignores a cancellation. The caller's deadline limits only the wait for a slow vote.
+func (l *leadership) yieldTo(caller context.Context, to raft.Server, term uint64, ended func() bool) error {
 	defer l.proposer.Hold()()
 	if l.onlyOwnDiskIsSlow() {
 		// The entry in flight waits for this node's disk. Queued writes wait for that entry with or without a transfer, so
@@ -197,9 +206,26 @@ func (l *leadership) yieldTo(to raft.Server, term uint64, ended func() bool) err
 	l.transferredTerm.Store(term)
 	// The second argument tells the successor to record the change of leader as planned. That is so only if this node has
 	// begun to serve as leader in this term. Otherwise the change counts as a failure of the leader.
-	l.timeoutNow(to, l.clusterView.readyTerm.Load() == term)
-	pollUntil(ctx, ended)
+	accepted := l.timeoutNow(to, l.clusterView.readyTerm.Load() == term)
+	if !pollUntil(ctx, ended) && accepted.Load() {
+		l.awaitSlowVote(caller, to, ended)
+	}
 	return nil
+}
+
+// awaitSlowVote waits until this node's term has ended, for as long as the successor's disk needs to save a vote. The
+// successor saves its own vote before it asks the others, and would lose if this node added an entry meanwhile.
+func (l *leadership) awaitSlowVote(caller context.Context, to raft.Server, ended func() bool) {
+	successor, _ := l.peers.get(to.ID)
+	// One stalled flush can inflate the mean. A successor whose every flush took longer would hardly have caught up.
+	flush := min(successor.reply.Facts.Flushes.Mean, l.raftTimeouts.electionTimeout())
+	wait := writesPerVote * flushesPerWrite * flush
+	if deadline, ok := caller.Deadline(); ok {
+		wait = min(wait, time.Until(deadline))
+	}
+	voting, cancel := context.WithTimeout(context.Background(), wait)
+	defer cancel()
+	pollUntil(voting, ended)
 }
 
 // firstVoter pings the candidates until the function `ready` returns true for a reply, and returns the candidate that sent
@@ -259,8 +285,10 @@ func (l *leadership) callElection() error {
 	return nil
 }
 
-// timeoutNow tells a voter to call an election. It does not wait for the reply, which a hung node never sends.
-func (l *leadership) timeoutNow(to raft.Server, planned bool) {
+// timeoutNow tells a voter to call an election. It does not wait for the reply, which a hung node never sends. The result
+// becomes true once the voter has replied, which it does before it writes to its disk.
+func (l *leadership) timeoutNow(to raft.Server, planned bool) (accepted *atomic.Bool) {
+	accepted = new(atomic.Bool)
 	l.tasks.start(func() {
 		request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax}}
 		if planned {
@@ -268,8 +296,11 @@ func (l *leadership) timeoutNow(to raft.Server, planned bool) {
 		}
 		if err := l.transport.TimeoutNow(to.ID, to.Address, request, &raft.TimeoutNowResponse{}); err != nil {
 			l.log.Debug("cannot ask for an election", "peer", to.ID, "error", err)
+			return
 		}
+		accepted.Store(true)
 	})
+	return accepted
 }
 
 // pollUntil polls a condition, and reports whether it became true before ctx ended.

@@ -234,7 +234,7 @@ func (c *simCluster) start(s *simNode) {
 	n, err := assemble(c.config(s), deps{
 		handshake: hs,
 		logs:      s.log, stable: s.log, snapshots: c.openSnapshots(s),
-		transport: end, peerClient: end, wall: s.wall.now,
+		transport: end, peerClient: end, wall: s.wall.now, abortRequests: end.abortRequests,
 	})
 	if err != nil {
 		c.t.Fatalf("start %s: %v", s.id, err)

@@ -31,6 +31,11 @@
 //   - During a transfer of leadership, raft refuses writes while the successor catches up. A second transfer can block for
 //     ever (hashicorp/raft #696).
 //     (cluster/leader_transfer.go, askToLead: TestSimTransferCostsOneTimeout, TestSimTransferLeavesNothingBehind)
+//   - A candidate saves its own vote before it asks the nodes that follow it in the configuration, so a slow successor loses
+//     if the leader adds an entry meanwhile.
+//     (cluster/leader_transfer.go, awaitSlowVote: TestSimSlowHolderOfTheSecretsWins, TestSimOperatorTransfersToASlowNode)
+//   - Shutdown waits for the replies to requests in flight, even those to a node that hangs.
+//     (cluster/node.go, stopRaft: TestSimStopWithSlowSuccessors)
 //   - A leader's replication keeps running after its term has ended, and may mix the entries of two leaders in one request.
 //     (transport.go, AppendEntries: TestNoEntriesAreSentForAnEndedTerm)
 //   - A follower caps the commit index at the end of its own log, instead of at the last entry of the leader's request. So it
