@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/rpc"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -117,13 +119,39 @@ func (s *peerService) Ping(request PingRequest, reply *PingReply) error {
 // rpcClient keeps one connection to each peer. mu guards clients, and is never held during a dial or a request.
 type rpcClient struct {
 	handshake *handshake
+	// onHangUp is called when a connection ends although this node has not closed it. It is set before the first request.
+	onHangUp func(peer raft.ServerID)
 
 	mu      sync.Mutex
 	clients map[raft.ServerAddress]*rpc.Client // nil once closed
 }
 
 func newRPCClient(hs *handshake) *rpcClient {
-	return &rpcClient{handshake: hs, clients: make(map[raft.ServerAddress]*rpc.Client)}
+	return &rpcClient{
+		handshake: hs,
+		onHangUp:  func(raft.ServerID) {},
+		clients:   make(map[raft.ServerAddress]*rpc.Client),
+	}
+}
+
+// watchedConn reports that the other end has hung up. An rpc.Client reads even while it is idle, so the report comes at once.
+type watchedConn struct {
+	net.Conn
+	onHangUp func()
+	closed   atomic.Bool // by this node
+}
+
+func (c *watchedConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil && !c.closed.Load() {
+		c.onHangUp()
+	}
+	return n, err
+}
+
+func (c *watchedConn) Close() error {
+	c.closed.Store(true)
+	return c.Conn.Close()
 }
 
 // call sends a request. If the kept connection turns out to be dead, it tries once more with a new one, because the
@@ -184,11 +212,12 @@ func (c *rpcClient) client(ctx context.Context, to raft.ServerAddress) (client *
 	}
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	conn, _, err := c.handshake.dial(ctx, to, streamPeer)
+	conn, peer, err := c.handshake.dial(ctx, to, streamPeer)
 	if err != nil {
 		return nil, false, err
 	}
-	client, err = c.keep(to, rpc.NewClient(conn))
+	watched := &watchedConn{Conn: conn, onHangUp: func() { c.onHangUp(peer.NodeID) }}
+	client, err = c.keep(to, rpc.NewClient(watched))
 	return client, true, err
 }
 

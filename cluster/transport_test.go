@@ -110,6 +110,27 @@ func closedByPeer(t *testing.T, conn net.Conn) {
 	}
 }
 
+// TestOnlyThePeersHangUpIsReported checks that a node takes no peer for dead because it has itself dropped the connection.
+func TestOnlyThePeersHangUpIsReported(t *testing.T) {
+	t.Parallel()
+	w := openPatientWire(t, nil, "", preambleDeadline)
+	c := newCaller(t)
+	hangUps := make(chan raft.ServerID, 16)
+	c.onHangUp = func(peer raft.ServerID) { hangUps <- peer }
+
+	dropped, _, err := c.client(t.Context(), w.address())
+	assert.Must(t, err)
+	c.drop(w.address(), dropped)
+	waitFor(t, "the end of the dropped connection", func() bool { return openConns(w) == 0 })
+	assert.MustEqual(t, "hang-ups after this node has dropped its connection", len(hangUps), 0)
+
+	_, _, err = c.client(t.Context(), w.address())
+	assert.Must(t, err)
+	w.Close()
+	waitFor(t, "the report about an idle connection", func() bool { return len(hangUps) > 0 })
+	assert.Equal(t, "the peer that hung up", <-hangUps, "n0")
+}
+
 func TestUnknownStreams(t *testing.T) {
 	t.Parallel()
 	w := openWire(t, nil, "")
