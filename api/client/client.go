@@ -10,8 +10,8 @@
 // not reach the cluster, the client retries it in the background. So call [Client.Flush] before the program exits.
 //
 // A Client also has a method for each request of the API. The client finds the leader, and tries the next server when a server
-// fails or is silent for a second. It retries a request only if the request cannot take effect twice. All errors of the API are
-// of type *Error.
+// fails, has an invalid certificate, or is silent for a second. It retries a request only if the request cannot take effect
+// twice. All errors of the API are of type *Error.
 package client
 
 import (
@@ -134,8 +134,9 @@ func WithHTTPClient(h *http.Client) Option {
 }
 
 // WithFailFast is for interactive programs. A call returns an error as soon as it has tried all servers and could reach none
-// of them. It retries other failures for 5 seconds. Without this option, a call waits for the servers to come back, for 15
-// seconds or until the context's deadline. A call that has to wait for slow name servers gets that time in any case.
+// of them. It retries other failures, such as a redirect to an unreachable leader, for 5 seconds. Without this option, a call
+// waits for the servers to come back, for 15 seconds or until the context's deadline. A call that has to wait for slow name
+// servers gets that time in any case.
 func WithFailFast() Option {
 	return func(c *Client) error {
 		c.failFast = true

@@ -66,6 +66,8 @@ type Error struct {
 	// repeated says that the client sent the same call more than once, and that one of the other requests may have reached a
 	// node.
 	repeated bool
+	// redirected says that a server has responded with a redirect, and that the request has failed at its target.
+	redirected bool
 }
 
 // Error returns the detail of the error response, followed by its code. Programs can rely on the code.
@@ -107,13 +109,28 @@ const (
 func (e *Error) unavailable() bool {
 	switch e.Status {
 	case 0:
-		var certificate *tls.CertificateVerificationError
-		return !errors.As(e.Err, &certificate)
+		return !e.untrusted()
 	case http.StatusTemporaryRedirect, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
 		return true
 	default:
 		return false
 	}
+}
+
+// untrusted reports whether the client has rejected the server's certificate. Another server may have a valid one, but
+// waiting does not help.
+func (e *Error) untrusted() bool {
+	_, rejected := errors.AsType[*tls.CertificateVerificationError](e.Err)
+	return rejected
+}
+
+// reachedServer reports whether the attempt shows that a server is running, so that waiting may help. A redirect counts even
+// if its target is down, because a follower names a lost leader until it notices the loss.
+func (e *Error) reachedServer() bool {
+	if e.untrusted() {
+		return false
+	}
+	return e.Status != 0 || e.sent || e.redirected
 }
 
 // maybeDone reports whether the request may have taken effect although it failed.

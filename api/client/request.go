@@ -81,6 +81,8 @@ type request struct {
 	file io.ReadSeeker
 	// stream says that the client leaves the response's body unread, for the caller to read.
 	stream bool
+	// anonymous says that the request carries no token.
+	anonymous bool
 }
 
 // response is a successful response or a redirect. Its body has been read, unless the request has stream set.
@@ -159,12 +161,13 @@ func (r *request) setWait(d time.Duration) error {
 }
 
 // worthRepeating reports whether another attempt may succeed. Any request is worth repeating while the cluster is
-// unavailable. A repeatable request about records is also repeated after a temporary failure of a gateway, that is, of a
-// proxy between the client and the cluster. A request that saves a result is repeated until it gets a definite response.
+// unavailable, and after one server's certificate was rejected. A repeatable request about records is also repeated after a
+// temporary failure of a gateway, that is, of a proxy between the client and the cluster. A request that saves a result is
+// repeated until it gets a definite response.
 func (r *request) worthRepeating(e *Error) bool {
 	switch {
-	case e.Status == 0 || e.unavailable():
-		return e.unavailable()
+	case e.unavailable() || e.untrusted():
+		return true
 	case !r.repeatable || !r.isAboutRecords():
 		return false
 	case r.method == saveKind.method:
@@ -300,7 +303,7 @@ func (c *Client) chooseServer(r *request, asked, reached int, err error) int {
 
 // needsOtherServer reports whether e is a failure of the server or of its gateway, which another server might not have.
 func (r *request) needsOtherServer(e *Error) bool {
-	if e.unavailable() {
+	if e.unavailable() || e.untrusted() {
 		return true
 	}
 	return e.Code == "" && r.worthRepeating(e)
@@ -319,7 +322,7 @@ func (c *Client) retry(ctx context.Context, r *request, attempt func() error) er
 	began := time.Now()
 	until := r.retryDeadline(ctx, began, c.retryTime())
 	rounds := rounds{servers: len(c.servers), backoff: minBackoff}
-	var history failureHistory
+	history := failureHistory{servers: len(c.servers)}
 
 	for {
 		err := attempt()
@@ -342,7 +345,7 @@ func (c *Client) retry(ctx context.Context, r *request, attempt func() error) er
 			return e // this error already says that the context has ended
 		}
 		failure := history.errorToReturn(e)
-		if !c.mayRetry(r, e, history.unreached) {
+		if !c.mayRetry(r, e, &history) {
 			return failure
 		}
 
@@ -373,8 +376,8 @@ func (r *request) retryDeadline(ctx context.Context, began time.Time, retryTime 
 	return until
 }
 
-// mayRetry reports whether r may be sent again after e. unreached counts the consecutive attempts that reached no server.
-func (c *Client) mayRetry(r *request, e *Error, unreached int) bool {
+// mayRetry reports whether r may be sent again after e, which is the last failure in the history.
+func (c *Client) mayRetry(r *request, e *Error, history *failureHistory) bool {
 	switch {
 	case c.once || !r.worthRepeating(e):
 		return false
@@ -382,8 +385,8 @@ func (c *Client) mayRetry(r *request, e *Error, unreached int) bool {
 		return false
 	case e.maybeDone() && !r.repeatable: // the request could take effect twice
 		return false
-	case c.failFast && unreached >= len(c.servers):
-		return false
+	case history.allUnreached():
+		return !c.failFast && history.untrusted == nil // waiting does not cure a wrong CA
 	default:
 		return true
 	}
@@ -391,10 +394,16 @@ func (c *Client) mayRetry(r *request, e *Error, unreached int) bool {
 
 // failureHistory summarises the failed attempts of one call.
 type failureHistory struct {
+	servers        int    // how many the client has
 	mayHaveArrived bool   // some attempt may have taken effect
 	ambiguous      *Error // the last ambiguous failure of a write, or nil
+	reached        *Error // the last failure of an attempt that reached a server, or nil
+	untrusted      *Error // the last rejection of a certificate since then, or nil
 	unreached      int    // the number of consecutive attempts, up to the last one, that reached no server
 }
+
+// allUnreached reports whether a whole round of attempts has reached no server.
+func (h *failureHistory) allUnreached() bool { return h.unreached >= h.servers }
 
 // add records the failure of an attempt. It returns e, marked as repeated if an earlier attempt may have taken effect.
 func (h *failureHistory) add(r *request, e *Error) *Error {
@@ -407,10 +416,18 @@ func (h *failureHistory) add(r *request, e *Error) *Error {
 	if e.maybeDone() && r.method != http.MethodGet {
 		h.ambiguous = e
 	}
-	if e.Status == 0 && !e.sent && !e.awaitsLookup() {
-		h.unreached++
-	} else {
+	if e.untrusted() {
+		h.untrusted = e
+	}
+	switch {
+	case e.reachedServer():
+		h.reached = e
+		h.untrusted = nil
 		h.unreached = 0
+	case e.awaitsLookup():
+		h.unreached = 0
+	default:
+		h.unreached++
 	}
 	return e
 }
@@ -422,10 +439,21 @@ func (e *Error) awaitsLookup() bool { return errors.Is(e, hostdial.ErrStillLooki
 // error is an outage or a conflict, an earlier ambiguous failure is returned instead. The reason is that the earlier attempt
 // may have succeeded, and may itself have caused the conflict.
 func (h *failureHistory) errorToReturn(last *Error) *Error {
-	if h.ambiguous != nil && (last.unavailable() || last.Status == http.StatusConflict) {
+	isOutage := last.unavailable() || last.untrusted()
+	if h.ambiguous != nil && (isOutage || last.Status == http.StatusConflict) {
 		return h.ambiguous
 	}
-	return last
+	if h.untrusted == nil {
+		return last
+	}
+
+	// A wrong CA matters more than a stopped server, but one bad certificate must not hide what the other servers say.
+	cause := *h.untrusted
+	if h.reached != nil && !h.allUnreached() {
+		cause = *h.reached
+	}
+	cause.repeated = last.repeated
+	return &cause
 }
 
 // target is the address of a request.
@@ -446,6 +474,9 @@ func (c *Client) attempt(ctx context.Context, r *request, at *int) (*response, e
 			send = c.sendOrYield
 		}
 		resp, err := send(ctx, r, to, at)
+		if e, failed := errors.AsType[*Error](err); failed {
+			e.redirected = redirects > 0
+		}
 		if err != nil || resp.StatusCode != http.StatusTemporaryRedirect {
 			return resp, err
 		}
@@ -600,7 +631,7 @@ func (c *Client) newRequest(ctx context.Context, r *request, to target) (*http.R
 	if len(r.body) > 0 {
 		req.Header.Set("Content-Type", "application/json")
 	}
-	if to.trusted {
+	if to.trusted && !r.anonymous {
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
 	if r.stream {
