@@ -398,7 +398,7 @@ type failureHistory struct {
 	mayHaveArrived bool   // some attempt may have taken effect
 	ambiguous      *Error // the last ambiguous failure of a write, or nil
 	reached        *Error // the last failure of an attempt that reached a server, or nil
-	untrusted      *Error // the last rejection of a certificate since then, or nil
+	untrusted      *Error // the first rejection of a certificate since then, or nil
 	unreached      int    // the number of consecutive attempts, up to the last one, that reached no server
 }
 
@@ -416,7 +416,7 @@ func (h *failureHistory) add(r *request, e *Error) *Error {
 	if e.maybeDone() && r.method != http.MethodGet {
 		h.ambiguous = e
 	}
-	if e.untrusted() {
+	if e.untrusted() && h.untrusted == nil {
 		h.untrusted = e
 	}
 	switch {
