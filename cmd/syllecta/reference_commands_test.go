@@ -20,7 +20,8 @@ const commandsIntro = "# All commands\n\n" +
 	"This page describes every command and flag of the `syllecta` command line (CLI). To see the same text in a terminal, add `--help` to a command.\n" +
 	"If a flag's description includes an environment variable in square brackets, you can set that variable instead of the flag.\n\n" +
 	"Most commands connect to a cluster. Specify its address with `--server`, and authenticate with `--admin-token-file` or `--api-key-file`.\n" +
-	"See [Common flags](#common-flags). A file that a command reads only once " +
+	"See [Common flags](#common-flags), and [how a command chooses among several servers](operating-details.md#commands-with-several-servers).\n" +
+	"A file that a command reads only once " +
 	"[can be a pipe](operating-details.md#read-a-secret-from-a-password-manager).\n"
 
 func commandsPage(t *testing.T) string {

@@ -32,6 +32,9 @@ type AdminFlags struct {
 	tenant     string // the slug that --tenant names, in command groups that have that flag
 	apiKeyFile string // the value of --api-key-file, in the same groups
 
+	// ordered is the result of readyFirst, or nil before its first call.
+	ordered []string
+
 	// keyForTenant is set if the verb uses the API key in place of the admin token, because --tenant is missing.
 	keyForTenant bool
 
@@ -93,8 +96,8 @@ func (f *AdminFlags) AdminClient() (*client.Client, error) {
 }
 
 // connect returns a client for the cluster that the flags and the environment name.
-func (f *AdminFlags) connect(options ...client.Option) (*client.Client, error) {
-	return f.ConnectTo(f.Addresses(), options...)
+func (f *AdminFlags) connect(credential client.Option) (*client.Client, error) {
+	return f.ConnectTo(f.readyFirst(credential), credential)
 }
 
 // ConnectTo returns a client for these servers, instead of those that the flags name.
@@ -240,6 +243,7 @@ func (f *AdminFlags) PatientClient(apiKeyFile string) (_ *client.Client, err err
 			return nil, err
 		}
 	}
-	return client.New(client.WithAPIKey(key), client.WithServers(f.Addresses()...), client.WithCAFile(f.CAFile()),
+	credential := client.WithAPIKey(key)
+	return client.New(credential, client.WithServers(f.readyFirst(credential)...), client.WithCAFile(f.CAFile()),
 		client.WithIgnoredNames(f.Term.warnOfIgnored))
 }

@@ -26,8 +26,9 @@ func newClusterStatus(f *cli.AdminFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the cluster's nodes and their health",
-		Long: `Show the cluster's nodes and their health, as seen by the node that you specify with --server. This
-works even if the cluster has no leader.
+		Long: `Show the cluster's nodes and their health, as seen by the node that you specify with --server. If
+you list several nodes, the first one that is ready responds. This works even if the cluster has no
+leader.
 
   ROLE     leader, follower or candidate; non-voters are followers
   VOTE     "yes" for a voter, "not yet" while a new member catches up, "never" for a non-voter

@@ -56,13 +56,24 @@ func TestListenWaitsForAnElection(t *testing.T) {
 			t.Parallel()
 			deadLeader := "http://" + testcluster.FreeAddress(t)
 			redirects := 0
+			wasRedirected := false
 
 			out, errText, _ := startListener(t, c.flags, func(w http.ResponseWriter, r *http.Request) bool {
-				if r.URL.Path != c.failingPath || redirects == 2 {
+				switch {
+				case r.URL.Path != c.failingPath:
+					return false
+				case wasRedirected:
+					// The client retries by itself. A wait beyond its time limit makes it leave the election to the listener.
+					wasRedirected = false
+					w.Header().Set("Retry-After", "60")
+					reject(w, http.StatusServiceUnavailable, "no_leader")
+				case redirects < 2:
+					redirects++
+					wasRedirected = true
+					http.Redirect(w, r, deadLeader+r.URL.Path, http.StatusTemporaryRedirect)
+				default:
 					return false
 				}
-				redirects++
-				http.Redirect(w, r, deadLeader+r.URL.Path, http.StatusTemporaryRedirect)
 				return true
 			})
 
@@ -73,6 +84,30 @@ func TestListenWaitsForAnElection(t *testing.T) {
 				t.Errorf("got %d notes about the wait, want 1: %s", got, errText)
 			}
 		})
+	}
+}
+
+func TestListenWaitsIfTheRedirectsOutlastTheClient(t *testing.T) {
+	t.Parallel()
+	deadLeader := "http://" + testcluster.FreeAddress(t)
+	clientGaveUp := false
+
+	out, errText, _ := startListener(t, "", func(w http.ResponseWriter, r *http.Request) bool {
+		if r.URL.Path == "/readyz" { // the listener checks the node after a failed call
+			clientGaveUp = true
+		}
+		if clientGaveUp {
+			return false
+		}
+		http.Redirect(w, r, deadLeader+r.URL.Path, http.StatusTemporaryRedirect)
+		return true
+	})
+
+	if !strings.Contains(out, "Listening as") {
+		t.Errorf("the listener has not started: %s%s", out, errText)
+	}
+	if got := strings.Count(errText, "retrying"); got != 1 {
+		t.Errorf("got %d notes about the wait, want 1: %s", got, errText)
 	}
 }
 
