@@ -1,0 +1,253 @@
+package clients
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"net"
+	"net/http"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
+	"github.com/syllecta/syllecta/test/internal/faults"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+var allCells = flag.Bool("all-cells", false, "TestBadFirstNode also runs the cells that are known to fail, and logs their outcome")
+
+// nodeFault is a column of TestBadFirstNode.
+type nodeFault struct {
+	name string
+	// prepare runs before the nodes start, and inject before the callers do. settle waits until a follower has noticed the
+	// fault. Each may be nil.
+	prepare func(*testing.T, *ownCluster)
+	inject  func(*testing.T, *ownCluster) (repair func())
+	settle  func(*testing.T, *ownCluster)
+}
+
+var nodeFaults = []nodeFault{
+	{name: "killed", inject: func(t *testing.T, c *ownCluster) func() {
+		c.nodes[0].Kill()
+		return func() { c.startNode(t, c.nodes[0]) }
+	}},
+	{name: "frozen", inject: func(_ *testing.T, c *ownCluster) func() {
+		c.nodes[0].Signal(syscall.SIGSTOP)
+		return func() { c.nodes[0].Signal(syscall.SIGCONT) }
+	}},
+	{
+		name:    "cut off",
+		prepare: func(t *testing.T, c *ownCluster) { c.moveTo(t, faults.NewNetwork(t)) },
+		inject: func(t *testing.T, c *ownCluster) func() {
+			c.network.Isolate(t, c.network.Hosts[0])
+			return func() { c.network.Heal(t) }
+		},
+		settle: func(t *testing.T, c *ownCluster) {
+			eventually(t, "the first node has no leader", func() bool {
+				var view types.Cluster
+				return c.ask(c.nodes[0], &view, "cluster", "status") == nil && view.LeaderID == ""
+			})
+		},
+	},
+	{name: "bad certificate", prepare: func(t *testing.T, c *ownCluster) {
+		c.useTLS(t)
+		c.expireCertificate(t, c.nodes[0])
+	}},
+}
+
+// cell is one test of the table. The role is that of the first node when the fault begins.
+type cell struct{ fault, role, caller string }
+
+// knownFailure returns why a cell fails, always or depending on timing. It returns "" if the cell must pass.
+func (c cell) knownFailure() string {
+	isLeader := c.role == "leader"
+	needsLeadersAPI := c.caller != "cluster status" && c.caller != "snapshot save"
+	switch {
+	case c.caller == "curl at the first node":
+		return "the caller knows no other node"
+	case c.fault == "bad certificate" && isLeader && needsLeadersAPI:
+		return "the followers redirect to the leader"
+	case c.fault == "frozen" && strings.HasSuffix(c.caller, " delete"):
+		return "a client does not repeat a deletion that may have arrived"
+	case c.fault == "frozen" && isLeader && strings.HasPrefix(c.caller, "tenant create"):
+		return "until the election, the followers redirect to the leader, and a change that may have arrived is not repeated"
+	default:
+		return ""
+	}
+}
+
+// TestBadFirstNode gives each kind of caller a list of three nodes, of which the first is broken. If that node was the leader,
+// the callers start immediately after the fault, so that they meet the election.
+//
+// The test is not parallel, because its many processes would starve the tests with short leases.
+func TestBadFirstNode(t *testing.T) {
+	testcluster.Need(t, "curl")
+	concurrently(t, nodeFaults, func(f nodeFault) string { return f.name }, func(t *testing.T, fault nodeFault) {
+		c := planOwnCluster(t)
+		if fault.prepare != nil {
+			fault.prepare(t, c)
+		}
+		c.start(t)
+
+		t.Run("follower", func(t *testing.T) {
+			c.makeLeader(t, c.nodes[1])
+			testCallers(t, c, fault, "follower")
+		})
+		t.Run("leader", func(t *testing.T) {
+			c.makeLeader(t, c.nodes[0])
+			testCallers(t, c, fault, "leader")
+		})
+	})
+}
+
+// concurrently runs a subtest for each case. Unlike parallel tests, they all start at once, whatever the flag -parallel says.
+func concurrently[C any](t *testing.T, cases []C, name func(C) string, test func(*testing.T, C)) {
+	var running sync.WaitGroup
+	for _, c := range cases {
+		running.Go(func() {
+			t.Run(name(c), func(t *testing.T) { test(t, c) })
+		})
+	}
+	running.Wait()
+}
+
+func testCallers(t *testing.T, c *ownCluster, fault nodeFault, role string) {
+	rows := callerRows(t, c, role)
+	if fault.inject != nil {
+		repair := fault.inject(t, c)
+		defer repair()
+	}
+	if fault.settle != nil && role == "follower" {
+		fault.settle(t, c)
+	}
+
+	concurrently(t, rows, func(r callerRow) string { return r.name }, func(t *testing.T, row callerRow) {
+		reason := cell{fault.name, role, row.name}.knownFailure()
+		switch {
+		case reason == "":
+			passesOnce(t, row.call) // on a busy machine, a healthy node can miss the time limit of a probe
+		case *allCells:
+			t.Logf("known failure: %s; this run returned %v", reason, row.call())
+		default:
+			t.Logf("not run, because it is known to fail: %s", reason)
+		}
+	})
+}
+
+// callerRow is a row of TestBadFirstNode.
+type callerRow struct {
+	name string
+	call func() error
+}
+
+func callerRows(t *testing.T, c *ownCluster, role string) []callerRow {
+	dir := t.TempDir()
+	mayBeElecting := role == "leader"
+	createTenant := func(urls []string) error {
+		return c.syllecta("tenant", "create", strings.ToLower(rand.Text()), "--server="+strings.Join(urls, ","))
+	}
+	proxy := c.startProxy(t)
+	rows := []callerRow{
+		{"curl at the first node", func() error { return c.claimWithCurl(c.urls()[:1]) }},
+		{"curl at each node in turn", func() error { return c.claimWithCurl(c.urls()) }},
+		{"cluster status", func() error { return c.checkStatus(mayBeElecting) }},
+		{"tenant create", func() error { return createTenant(c.urls()) }},
+		{"tenant create at a follower", func() error { return createTenant(c.urls()[2:]) }},
+		{"snapshot save", func() error { return c.syllecta("snapshot", "save", filepath.Join(dir, rand.Text())) }},
+		{"once", func() error { return c.syllecta("once", "--scope=s", "--key="+rand.Text(), "--", "true") }},
+		{"proxy", func() error {
+			_, err := c.run("", "curl", "-fsS", "-H", "X-User: u", "-H", "Idempotency-Key: "+rand.Text(), "-d", "{}", proxy)
+			return err
+		}},
+	}
+	for _, l := range languages {
+		if !l.installed() {
+			continue
+		}
+		for _, command := range []string{"once", "delete"} {
+			rows = append(rows, callerRow{l.name + " " + command, func() error { return c.callWith(l, command) }})
+		}
+	}
+	return rows
+}
+
+// claimWithCurl asks each server once, as a caller without a client library should.
+func (c *ownCluster) claimWithCurl(urls []string) error {
+	line := []string{
+		"curl", "-fsSL", "--max-time", "3", "-H", "Authorization: Bearer " + c.apiKey, "-H", "Content-Type: application/json",
+		"-d", fmt.Sprintf(`{"scope":"s","key":%q,"owner":%q}`, rand.Text(), rand.Text()),
+	}
+	var failures []error
+	for _, url := range urls {
+		_, err := c.run("", append(slices.Clone(line), url+"/v1/record")...)
+		if err == nil {
+			return nil
+		}
+		failures = append(failures, err)
+	}
+	return errors.Join(failures...)
+}
+
+// checkStatus runs `cluster status`, which must show the majority's leader unless an election may be in progress.
+func (c *ownCluster) checkStatus(mayBeElecting bool) error {
+	out, err := c.run("", *binary, "cluster", "status", "--json")
+	if err != nil {
+		return err
+	}
+	var view types.Cluster
+	if err := json.Unmarshal([]byte(out), &view); err != nil {
+		return err
+	}
+	if view.LeaderID == "" && !mayBeElecting {
+		return fmt.Errorf("%s shows no leader", view.NodeID)
+	}
+	return nil
+}
+
+// callWith sends one command of a language's caller, with a new client that has the default timeout.
+func (c *ownCluster) callWith(l language, command string) error {
+	input := fmt.Sprintf("connect %s 15000\n%s %s\n", strings.Join(c.urls(), ","), command, rand.Text())
+	out, err := c.run(input, l.caller...)
+	if err == nil && out != "ok\nok\n" {
+		return fmt.Errorf("the caller printed %q", out)
+	}
+	return err
+}
+
+// startProxy starts `syllecta proxy` in front of a service that accepts every request, and returns the proxy's URL.
+func (c *ownCluster) startProxy(t *testing.T) string {
+	upstream := testcluster.FreeAddress(t)
+	var listener net.Listener
+	assert.Must(t, c.within(func() (err error) {
+		listener, err = net.Listen("tcp", upstream)
+		return err
+	}))
+	service := &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), ReadHeaderTimeout: time.Minute}
+	go service.Serve(listener)
+	t.Cleanup(func() { service.Close() })
+
+	address := testcluster.FreeAddress(t)
+	cmd := c.command(t.Context(), *binary, "proxy",
+		"--listen="+address, "--upstream=http://"+upstream, "--scope=orders", "--principal-header=X-User")
+	proxy, err := testcluster.StartProcess(cmd, "", c.within)
+	assert.Must(t, err)
+	t.Cleanup(proxy.Kill)
+	assert.Must(t, testcluster.Poll(func() error {
+		return c.within(func() error {
+			conn, err := net.Dial("tcp", address)
+			if err != nil {
+				return err
+			}
+			return conn.Close()
+		})
+	}))
+	return "http://" + address
+}
