@@ -69,16 +69,19 @@ type cell struct{ fault, role, caller string }
 // knownFailure returns why a cell fails, always or depending on timing. It returns "" if the cell must pass.
 func (c cell) knownFailure() string {
 	isLeader := c.role == "leader"
+	isSilent := c.fault == "frozen" || c.fault == "cut off"
+	isDeletion := strings.HasSuffix(c.caller, " delete")
+	isChange := isDeletion || strings.HasPrefix(c.caller, "tenant create")
 	needsLeadersAPI := c.caller != "cluster status" && c.caller != "snapshot save"
 	switch {
 	case c.caller == "curl at the first node":
 		return "the caller knows no other node"
 	case c.fault == "bad certificate" && isLeader && needsLeadersAPI:
 		return "the followers redirect to the leader"
-	case c.fault == "frozen" && strings.HasSuffix(c.caller, " delete"):
+	case c.fault == "frozen" && isDeletion:
 		return "a client does not repeat a deletion that may have arrived"
-	case c.fault == "frozen" && isLeader && strings.HasPrefix(c.caller, "tenant create"):
-		return "until the election, the followers redirect to the leader, and a change that may have arrived is not repeated"
+	case isSilent && isLeader && isChange:
+		return "a change that has reached the old leader before the election is not repeated"
 	default:
 		return ""
 	}
