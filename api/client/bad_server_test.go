@@ -179,11 +179,12 @@ func TestChangeThatMayHaveArrivedIsNotRepeated(t *testing.T) {
 	})
 }
 
-func TestReadySendsNoCredentials(t *testing.T) {
+// A gateway in front of the nodes may demand the token on every path.
+func TestReadySendsTheToken(t *testing.T) {
 	t.Parallel()
 	s := newServer(t, respond("ok"))
 
-	assert.Must(t, newTestClient(t, WithServers(s.URL)).Ready(t.Context()))
+	assert.Must(t, newTestClient(t, WithServers(s.URL), WithAPIKey("ck_1")).Ready(t.Context()))
 
-	assert.SliceEqual(t, "requests", s.got(), []string{"GET /readyz  "})
+	assert.SliceEqual(t, "requests", s.got(), []string{"GET /readyz  ck_1"})
 }

@@ -6,6 +6,7 @@ import (
 	"net/url"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/anonymous"
 )
 
 // The calls about nodes need the admin token.
@@ -27,11 +28,11 @@ func (c *Client) Rates(ctx context.Context) (*types.Rates, error) {
 	return get[types.Rates](ctx, c, "/v1/admin/rates", nil)
 }
 
-// Ready returns nil if a server is ready to serve, and otherwise an error with the reason. It sends no credentials.
+// Ready returns nil if a server is ready to serve, and otherwise an error with the reason. It works with any credentials.
 func (c *Client) Ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	_, err := c.do(ctx, &request{method: http.MethodGet, path: "/readyz", repeatable: true, anonymous: true})
+	_, err := c.do(ctx, &request{method: http.MethodGet, path: "/readyz", repeatable: true, anonymous: anonymous.IsProbe(ctx)})
 	return err
 }
 

@@ -20,6 +20,7 @@ var commonImports = []string{"internal/ctxtime", "internal/fairshare", "internal
 
 // allowedImports lists the packages that each package may import, besides commonImports. Requests walk straight down and back up once.
 var allowedImports = map[string][]string{
+	"internal/anonymous":           {},
 	"internal/assert":              {},
 	"internal/mdtest":              {},
 	"internal/ctxtime":             {},
@@ -73,7 +74,7 @@ var allowedImports = map[string][]string{
 	"api/internal/apitest":         {"api", "api/envelope", "api/internal/adminapi", "api/internal/apikey", "api/internal/codec", "api/internal/fakenode", "api/internal/gatewayapi", "api/internal/listeners", "api/internal/pipeline", "api/internal/problem", "api/internal/recordapi", "api/internal/testhook", "api/openapicheck", "api/types", "api/webhook", "cluster", "fsm", "test/testcluster"},
 	"api/internal/fakenode":        {"api/internal/apikey", "cluster", "fsm", "internal/generation"},
 	"api/internal/codec/codectest": {"api/internal/codec", "api/internal/problem", "fsm"},
-	"api/client":                   {"api/types", "internal/hostdial"},
+	"api/client":                   {"api/types", "internal/anonymous", "internal/hostdial"},
 	"api/client/clienttest":        {"api/client", "api/types", "fsm"},
 	"api/client/idempotency":       {"api/client", "api/types"},
 	"api/internal/purpose":         {},
@@ -129,7 +130,7 @@ var allowedImports = map[string][]string{
 
 	"cmd/syllecta/internal/backupfile": {"cluster", "cmd/syllecta/internal/bucket", "internal/diskspace"},
 
-	"cmd/syllecta/internal/cli":            {"api/client", "api/spelling", "api/types", "cmd/syllecta/internal/owner", "internal/secretfile"},
+	"cmd/syllecta/internal/cli":            {"api/client", "api/spelling", "api/types", "cmd/syllecta/internal/owner", "internal/anonymous", "internal/secretfile"},
 	"cmd/syllecta/internal/cli/backupcmd":  {"api/client", "api/envelope", "api/types", "cluster", "cmd/syllecta/internal/backupfile", "cmd/syllecta/internal/bucket", "cmd/syllecta/internal/cli", "cmd/syllecta/internal/cli/clustercmd", "cmd/syllecta/internal/cli/tenantcmd", "fsm", "internal/durable", "snapshot"},
 	"cmd/syllecta/internal/cli/clitest":    {"api/client", "cmd/syllecta/internal/cli", "internal/secretfile", "test/testcluster"},
 	"cmd/syllecta/internal/cli/clustercmd": {"api/client", "api/types", "cmd/syllecta/internal/cli"},

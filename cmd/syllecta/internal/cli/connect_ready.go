@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/internal/anonymous"
 )
 
 // readyTimeout is how long a frozen server can delay the start of a command.
@@ -47,7 +48,7 @@ func (f *AdminFlags) firstReady(urls []string, credential client.Option) int {
 			return 0 // creating the command's own client reports the error
 		}
 		results[i] = make(chan error, 1)
-		probes.Go(func() { results[i] <- c.Ready(ctx) })
+		probes.Go(func() { results[i] <- c.Ready(anonymous.Probe(ctx)) })
 	}
 	for i, result := range results {
 		if err := <-result; err == nil {
