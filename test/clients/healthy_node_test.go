@@ -47,7 +47,7 @@ func newFrontDoor(t *testing.T) *frontDoor {
 	node, _, _ := strings.Cut(cluster.Servers, ",")
 	healthy := passTo(node)
 	d := new(frontDoor)
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/livez" {
 			d.requests.Add(1)
 		}
@@ -56,11 +56,23 @@ func newFrontDoor(t *testing.T) *frontDoor {
 			return
 		}
 		healthy.ServeHTTP(w, r)
-	}))
+	})
+	d.listener = listenPlainTCP(t, "127.0.0.1:0")
+	server := &httptest.Server{Listener: d.listener, Config: &http.Server{Handler: handler}}
+	server.Start()
 	t.Cleanup(server.Close)
 	d.url = server.URL
-	d.listener = server.Listener
 	return d
+}
+
+// listenPlainTCP returns a listener that works with switchOff. Go listens with Multipath TCP by default, and some kernels
+// reject a packet filter on such a socket.
+func listenPlainTCP(t *testing.T, address string) net.Listener {
+	var config net.ListenConfig
+	config.SetMultipathTCP(false)
+	listener, err := config.Listen(t.Context(), "tcp", address)
+	assert.Must(t, err)
+	return listener
 }
 
 func (d *frontDoor) breakWith(fault http.Handler) *frontDoor {
@@ -307,8 +319,7 @@ func TestNodeWhoseHandshakeHangsIsSkipped(t *testing.T) {
 
 // listenInVain returns a listener whose connections only the kernel accepts.
 func listenInVain(t *testing.T) net.Listener {
-	listener, err := net.Listen("tcp", testcluster.FreeAddress(t))
-	assert.Must(t, err)
+	listener := listenPlainTCP(t, testcluster.FreeAddress(t))
 	t.Cleanup(func() { listener.Close() })
 	return listener
 }
