@@ -100,14 +100,8 @@ func TestBadFirstNode(t *testing.T) {
 		}
 		c.start(t)
 
-		t.Run("follower", func(t *testing.T) {
-			c.makeLeader(t, c.nodes[1])
-			testCallers(t, c, fault, "follower")
-		})
-		t.Run("leader", func(t *testing.T) {
-			c.makeLeader(t, c.nodes[0])
-			testCallers(t, c, fault, "leader")
-		})
+		t.Run("follower", func(t *testing.T) { testCallers(t, c, fault, "follower") })
+		t.Run("leader", func(t *testing.T) { testCallers(t, c, fault, "leader") })
 	})
 }
 
@@ -122,27 +116,64 @@ func concurrently[C any](t *testing.T, cases []C, name func(C) string, test func
 	running.Wait()
 }
 
+// testCallers gives each caller several attempts, because a healthy node can miss the time limit of a probe on a busy
+// machine. Each attempt gets a new fault. Otherwise a caller that fails during the election would pass after it.
 func testCallers(t *testing.T, c *ownCluster, fault nodeFault, role string) {
-	rows := callerRows(t, c, role)
-	if fault.inject != nil {
-		repair := fault.inject(t, c)
+	var done sync.Map // its keys are the names of the rows that need no further attempt
+	passesOnce(t, func() error {
+		rows := slices.DeleteFunc(callerRows(t, c, role), func(row callerRow) bool {
+			_, isDone := done.Load(row.name)
+			return isDone
+		})
+		repair := c.breakFirstNode(t, fault, role)
 		defer repair()
+
+		failures := make([]error, len(rows))
+		var running sync.WaitGroup
+		for i, row := range rows {
+			running.Go(func() {
+				failures[i] = cell{fault.name, role, row.name}.check(t, row.call)
+				if failures[i] == nil {
+					done.Store(row.name, true)
+				}
+			})
+		}
+		running.Wait()
+		return errors.Join(failures...)
+	})
+}
+
+// breakFirstNode gives the first node a role, and then injects the fault.
+func (c *ownCluster) breakFirstNode(t *testing.T, fault nodeFault, role string) (repair func()) {
+	leader := c.nodes[1]
+	if role == "leader" {
+		leader = c.nodes[0]
+	}
+	c.makeLeader(t, leader)
+
+	repair = func() {}
+	if fault.inject != nil {
+		repair = fault.inject(t, c)
 	}
 	if fault.settle != nil && role == "follower" {
 		fault.settle(t, c)
 	}
+	return repair
+}
 
-	concurrently(t, rows, func(r callerRow) string { return r.name }, func(t *testing.T, row callerRow) {
-		reason := cell{fault.name, role, row.name}.knownFailure()
-		switch {
-		case reason == "":
-			passesOnce(t, row.call) // on a busy machine, a healthy node can miss the time limit of a probe
-		case *allCells:
-			t.Logf("known failure: %s; this run returned %v", reason, row.call())
-		default:
-			t.Logf("not run, because it is known to fail: %s", reason)
+// check returns the error of the cell's caller. It only logs a cell that is known to fail.
+func (c cell) check(t *testing.T, call func() error) error {
+	switch reason := c.knownFailure(); {
+	case reason == "":
+		if err := call(); err != nil {
+			return fmt.Errorf("%s: %w", c.caller, err)
 		}
-	})
+	case *allCells:
+		t.Logf("%s: known failure: %s; this run returned %v", c.caller, reason, call())
+	default:
+		t.Logf("%s: not run, because it is known to fail: %s", c.caller, reason)
+	}
+	return nil
 }
 
 // callerRow is a row of TestBadFirstNode.
