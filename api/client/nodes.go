@@ -6,6 +6,7 @@ import (
 	"net/url"
 
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/anonymous"
 )
 
 // The calls about nodes need the admin token.
@@ -31,7 +32,7 @@ func (c *Client) Rates(ctx context.Context) (*types.Rates, error) {
 func (c *Client) Ready(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	_, err := c.do(ctx, &request{method: http.MethodGet, path: "/readyz", repeatable: true})
+	_, err := c.do(ctx, &request{method: http.MethodGet, path: "/readyz", repeatable: true, anonymous: anonymous.IsProbe(ctx)})
 	return err
 }
 
