@@ -263,7 +263,11 @@ class Models(ModelTest):
             with self.subTest(name):
                 poll = LinkedPoll(votes=["tea"], url="https://example.com/a")
                 getattr(poll, name)
-                self.assertEqual([(got.url, name in vars(got)) for got in self.results(poll)], [(poll.url, False)] * 2)
+                with self.assertWarnsRegex(RuntimeWarning, f"the cached property {name} of LinkedPoll is computed again"):
+                    first, replay = self.results(poll)
+                self.assertIs(first, poll)
+                self.assertEqual(replay.url, poll.url)
+                self.assertNotIn(name, vars(replay))
 
     def test_the_first_caller_can_go_on_with_a_page(self):
         for page in SyncPage(data=[1]), AsyncPage(data=[1]):

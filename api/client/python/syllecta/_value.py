@@ -195,7 +195,16 @@ class _Writer:
             if not _reads_back(value, text):
                 raise TypeError(f"{type(value).__name__} does not come back from its JSON; pass an encoder") from None
             self.tags[at:] = [f"model-json {name}"]
+            self._note_lost_caches(value)
             return json.loads(text)
+
+    def _note_lost_caches(self, model: Any) -> None:
+        """Warns that pydantic's own JSON restores no cached property. The function may have used the value, so the first caller keeps it."""
+        cls = type(model)
+        for name in vars(model):
+            if _models.is_cached_property(cls, name):
+                self.losses.add(f"the cached property {name} of {cls.__name__} is computed again")
+                self.needs_original = True
 
     def _write_model(self, model: Any) -> dict[str, object]:
         cls = type(model)
