@@ -39,9 +39,9 @@ func TestStartingNode(t *testing.T) {
 	starting := assert.MustGet(url.Parse(startEmptyNode(t, d.AdminTokenFile)))
 	var target atomic.Pointer[url.URL]
 	target.Store(healthy)
-	balancer := httptest.NewServer(&httputil.ReverseProxy{Director: func(r *http.Request) {
-		r.URL.Scheme = "http"
-		r.URL.Host = target.Load().Host
+	balancer := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) {
+		r.SetURL(target.Load())
+		r.Out.Host = r.In.Host
 	}})
 	t.Cleanup(balancer.Close)
 

@@ -199,7 +199,7 @@ class _Writer:
             return json.loads(text)
 
     def _note_lost_caches(self, model: Any) -> None:
-        """Warns that pydantic's own JSON restores no cached property. The function may have used the value, so the first caller keeps it."""
+        """Warns that pydantic's own JSON restores no cached property. The first caller keeps the values that the function used."""
         cls = type(model)
         for name in vars(model):
             if _models.is_cached_property(cls, name):
