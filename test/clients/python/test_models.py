@@ -258,6 +258,14 @@ class Models(ModelTest):
             self.assertIs(got.circle[0], got)
             self.assertEqual(got.reference, poll.reference)
 
+    def test_the_first_caller_keeps_a_cached_property_that_cannot_be_saved(self):
+        for poll in Poll(votes=["tea"]), LinkedPoll(votes=["tea"], url="https://example.com/a"), OldPoll(votes=["tea"]):
+            with self.subTest(type(poll).__name__):
+                poll.counts.update(["tea"])
+                with self.assertWarnsRegex(RuntimeWarning, f"the cached property counts of {type(poll).__name__} is computed again"):
+                    first, replay = self.results(poll)
+                self.assertEqual((first.counts["tea"], replay.counts["tea"]), (2, 1))
+
     def test_a_model_that_is_validated_again_computes_all_its_cached_properties_again(self):
         for name in "reference", "circle":
             with self.subTest(name):

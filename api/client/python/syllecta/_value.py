@@ -11,7 +11,7 @@ import uuid
 import zlib
 import zoneinfo
 from collections import OrderedDict, defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Any
@@ -195,13 +195,12 @@ class _Writer:
             if not _reads_back(value, text):
                 raise TypeError(f"{type(value).__name__} does not come back from its JSON; pass an encoder") from None
             self.tags[at:] = [f"model-json {name}"]
-            self._note_lost_caches(value)
+            self._note_lost_caches(type(value), vars(value))  # pydantic's own JSON restores none
             return json.loads(text)
 
-    def _note_lost_caches(self, model: Any) -> None:
-        """Warns that pydantic's own JSON restores no cached property. The first caller keeps the values that the function used."""
-        cls = type(model)
-        for name in vars(model):
+    def _note_lost_caches(self, cls: type, unsaved_names: Iterable[str]) -> None:
+        """Warns about the cached properties among these names. The first caller keeps the values that the function used."""
+        for name in unsaved_names:
             if _models.is_cached_property(cls, name):
                 self.losses.add(f"the cached property {name} of {cls.__name__} is computed again")
                 self.needs_original = True
@@ -210,7 +209,9 @@ class _Writer:
         cls = type(model)
         fields = _models.fields_of(model, self.losses)
         if self._drops_fields:
-            fields = _without_lossy_caches(cls, fields)
+            kept = _without_lossy_caches(cls, fields)
+            self._note_lost_caches(cls, fields.keys() - kept.keys())
+            fields = kept
         unloaded = _models.missing_fields(model)
         if unloaded:
             fields |= self._load(model, unloaded)
