@@ -44,26 +44,47 @@ func TestTheLastReleasesTests(t *testing.T) {
 		return
 	}
 	releases := testcluster.ReleasesFrom("0.5.0")
-	for _, r := range releases[:len(releases)-1] {
-		t.Run(r.String(), func(t *testing.T) { runReleasedTests(t, r, "testdata/released_tests_"+r.String()+".json") })
+	for i, r := range releases[:len(releases)-1] {
+		t.Run(r.String(), func(t *testing.T) { runReleasedTests(t, r, listsOf(r, releases[i+1:])...) })
 	}
 }
 
-func runReleasedTests(t *testing.T, r testcluster.Release, list string) {
+// listsOf returns the files that list an earlier release's wrong expectations. A released list never changes, so later corrections
+// have their own files. For example, released_tests_before_d961cd3.json applies to every release before d961cd3.
+func listsOf(r testcluster.Release, later []testcluster.Release) []string {
+	lists := []string{"testdata/released_tests_" + r.String() + ".json"}
+	for _, next := range later {
+		list := "testdata/released_tests_before_" + next.String() + ".json"
+		if _, err := os.Stat(list); !errors.Is(err, fs.ErrNotExist) {
+			lists = append(lists, list)
+		}
+	}
+	return lists
+}
+
+func readWrongExpectations(t *testing.T, lists []string) (all []wrongExpectation) {
+	for _, list := range lists {
+		var wrong []wrongExpectation
+		d := json.NewDecoder(bytes.NewReader(assert.MustGet(os.ReadFile(list))))
+		d.DisallowUnknownFields()
+		assert.Must(t, d.Decode(&wrong))
+		all = append(all, wrong...)
+	}
+	return all
+}
+
+func runReleasedTests(t *testing.T, r testcluster.Release, lists ...string) {
 	release, err := r.Source()
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		testcluster.Missing(t, "%v", err)
 	}
 	assert.Must(t, err)
-	var wrong []wrongExpectation
-	d := json.NewDecoder(bytes.NewReader(assert.MustGet(os.ReadFile(list))))
-	d.DisallowUnknownFields()
-	assert.Must(t, d.Decode(&wrong))
+	files := strings.Join(lists, " or ")
 	listed, waiting := map[string][]string{}, map[string][]string{}
-	for _, w := range wrong {
+	for _, w := range readWrongExpectations(t, lists) {
 		for name, tests := range w.Tests {
 			if w.Expected == "" || !slices.ContainsFunc(languages, func(l language) bool { return l.name == name }) {
-				t.Fatalf("%s: %q needs the wrong result that was expected, and a known language in place of %q", list, tests, name)
+				t.Fatalf("%s: %q needs the wrong result that was expected, and a known language in place of %q", files, tests, name)
 			}
 			if listed[name] = append(listed[name], tests...); w.Waits {
 				waiting[name] = append(waiting[name], tests...)
@@ -79,7 +100,7 @@ func runReleasedTests(t *testing.T, r testcluster.Release, list string) {
 		verdicts := run()
 		t.Logf("%d tests, of which %d are listed", len(verdicts), len(listed[l.name]))
 		for _, complaint := range judge(verdicts, listed[l.name]) {
-			t.Error(strings.Replace(complaint, "released_tests.json", list, 1))
+			t.Error(strings.Replace(complaint, "released_tests.json", files, 1))
 		}
 	})
 }
