@@ -131,7 +131,7 @@ func walFileNames(t *testing.T, dir string) (names []string) {
 	return names
 }
 
-// skipUnderRaceDetector leaves out what damages the structure of bbolt's files. bbolt 1.5.0 looks for free pages in a
+// skipUnderRaceDetector leaves out what damages the structure of bbolt's files. bbolt 1.5 looks for free pages in a
 // goroutine that goes on beside the panic with which it answers a file that makes no sense (DB.freepages): the node is
 // told, and ends, but the race detector sees the two.
 func skipUnderRaceDetector(t *testing.T) {
