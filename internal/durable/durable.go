@@ -30,16 +30,22 @@ func CreateWith(temporary *os.File, path string, write func(*os.File) error) err
 	return finish(temporary, path, write, renameUnlessExists)
 }
 
-// link is a variable so that tests can simulate a file system without hard links.
-var link = os.Link
+// tryRenameExclusive is a variable so that tests can simulate a system that does not support it.
+var tryRenameExclusive = renameExclusive
 
-// renameUnlessExists uses a hard link, which unlike a rename fails if its name exists. On a file system without hard links, it
-// can only look before it renames.
+// renameUnlessExists renames a file, or fails with [fs.ErrExist]. A hard link would do that on more file systems, but programs
+// that watch a directory for finished files wait for a rename.
+//
+// Without an exclusive rename, it can only look before it renames, so a file that appears between the two steps is replaced.
 func renameUnlessExists(from, to string) error {
-	if link(from, to) == nil {
-		_ = os.Remove(from) // the file is in place, and a second name takes no space
+	err := tryRenameExclusive(from, to)
+	if err == nil {
 		return nil
 	}
+	if errors.Is(err, fs.ErrExist) {
+		return &fs.PathError{Op: "create", Path: to, Err: fs.ErrExist}
+	}
+	// File systems, kernels and seccomp filters report missing support with different errors. Any other fault recurs below.
 	if _, err := os.Lstat(to); err == nil {
 		return &fs.PathError{Op: "create", Path: to, Err: fs.ErrExist}
 	}

@@ -1,6 +1,7 @@
 package durable
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -78,6 +79,9 @@ func TestCreateLockedStartsOverIfItsFileIsRemoved(t *testing.T) {
 
 func TestOneOfSeveralCreatorsSucceeds(t *testing.T) {
 	dir := t.TempDir()
+	if errors.Is(renameExclusive(dir+"/missing", dir+"/file"), errors.ErrUnsupported) {
+		t.Skip("this platform has no exclusive rename")
+	}
 	results := make([]error, 8)
 	var creators sync.WaitGroup
 	for i := range results {
@@ -102,20 +106,30 @@ func TestOneOfSeveralCreatorsSucceeds(t *testing.T) {
 	assert.Equal(t, "files", len(assert.MustGet(os.ReadDir(dir))), 1)
 }
 
-func TestCreateWithoutHardLinks(t *testing.T) {
-	link = func(string, string) error { return syscall.EPERM }
-	defer func() { link = os.Link }()
-	dir := t.TempDir()
-	path := filepath.Join(dir, "file")
-	create := func(content string) error {
-		return CreateWith(assert.MustGet(os.CreateTemp(dir, "")), path, func(f *os.File) error {
-			_, err := f.WriteString(content)
-			return err
+func TestCreateKeepsAnExistingFile(t *testing.T) {
+	defer func() { tryRenameExclusive = renameExclusive }()
+	for name, rename := range map[string]func(from, to string) error{
+		"this system":                    renameExclusive,
+		"a file system without the flag": func(string, string) error { return syscall.EINVAL },
+		"an old kernel":                  func(string, string) error { return syscall.ENOSYS },
+		"a seccomp filter":               func(string, string) error { return syscall.EPERM },
+	} {
+		t.Run(name, func(t *testing.T) {
+			tryRenameExclusive = rename
+			dir := t.TempDir()
+			path := filepath.Join(dir, "file")
+			create := func(content string) error {
+				return CreateWith(assert.MustGet(os.CreateTemp(dir, "")), path, func(f *os.File) error {
+					_, err := f.WriteString(content)
+					return err
+				})
+			}
+			assert.Must(t, create("first"))
+			assert.ErrorIs(t, "creating the file again", create("second"), fs.ErrExist)
+			assert.Equal(t, "content", string(assert.MustGet(os.ReadFile(path))), "first")
+			assert.Equal(t, "files", len(assert.MustGet(os.ReadDir(dir))), 1)
 		})
 	}
-	assert.Must(t, create("first"))
-	assert.ErrorIs(t, "creating the file again", create("second"), fs.ErrExist)
-	assert.Equal(t, "content", string(assert.MustGet(os.ReadFile(path))), "first")
 }
 
 // SMB and some FUSE file systems cannot rename an open file, and report a failed write only at the last close.
