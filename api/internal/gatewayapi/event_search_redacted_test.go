@@ -82,9 +82,12 @@ func TestSearchSkipsNumbersCoordinatesAndElements(t *testing.T) {
 		`{"messaging_product":"whatsapp","messages":[{"from":"4915550123","id":"wamid.A"}]}`,
 		`{"WaId":"4915550124"}`,
 		`{"shipping_address":{"latitude":45.41634}}`,
-		`"<notification><token>7fk2xq</token><email>ann@example.com</email><id>txn_9</id></notification>"`)
+		`"<notification><token>7fk2xq</token><email>ann@example.com</email><id>txn_9</id></notification>"`,
+		`{"messaging_product":"whatsapp","message_echoes":[{"to":"4915550125"}]}`,
+		`"<parameter name='password'>hunter2</parameter>"`)
 	for text, want := range map[string]string{
 		"4915550123": "", "4915550124": "", "45.41634": "", "7fk2xq": "", "ann@": "", "wamid.A": "0", "txn_9": "3",
+		"4915550125": "", "hunter2": "",
 	} {
 		for _, query := range []string{"", "&raw=true"} {
 			got, _ := search(t, n, text, query)

@@ -15,7 +15,8 @@
 // # XML
 //
 // The gateway stores an XML payload as a JSON string. If the whole payload is such a string, the same rules apply to its
-// elements and attributes (xml.go). XML is treated as plain text anywhere else, and also if it is malformed or has a DOCTYPE.
+// elements and attributes (xml.go), and to named parameters (xml_parameters.go). XML is treated as plain text anywhere else,
+// and also if it is malformed or has a DOCTYPE.
 //
 // # Limits
 //

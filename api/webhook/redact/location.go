@@ -11,6 +11,10 @@ type location struct {
 	rule       rule
 	inAddress  bool // whether the field, or any field around it, is an address
 	inWhatsApp bool // whether the payload is one of Meta's for WhatsApp
+
+	// These describe a parameter in XML (see xml_parameters.go).
+	alias      label // the name that an attribute gives to the element
+	hidesValue bool  // whether the parameter's name is sensitive
 }
 
 // field returns the location of a field of the value at l.
@@ -19,10 +23,14 @@ func (l location) field(name label) location {
 	switch {
 	case l.rule == everything:
 		inside.rule = everything
+	case l.hidesValue && name.isParameterValue():
+		inside.rule = everything
 	case name.isCoordinate() && (l.inAddress || strings.Contains(name.joined, "address")):
 		inside.rule = everything // the coordinates would reveal the masked street
 	case l.inWhatsApp && hasWhatsAppNumber(l.name, name):
 		inside.rule = everything
+	case l.alias != label{}:
+		inside.rule = max(ruleOf(l.name, name), ruleOf(l.alias, name))
 	default:
 		inside.rule = ruleOf(l.name, name)
 	}
@@ -60,10 +68,8 @@ func isWhatsApp(payload []byte) bool {
 // plus sign, so they look like any id. In other payloads, the same names are too common to be masked.
 func hasWhatsAppNumber(parent, name label) bool {
 	switch name.joined {
-	case "from", "recipientid", "recipientparticipantid", "participantrecipientid", "customer", "input", "vcard":
+	case "from", "to", "recipientid", "recipientparticipantid", "participantrecipientid", "customer", "input", "vcard":
 		return true
-	case "to": // an echo that a release has stored must keep showing its recipient
-		return parent.joined != "messageechoes"
 	case "id": // a thread of the chat history is named after the customer's number
 		return parent.joined == "threads"
 	case "body": // a system message spells out the old and the new number

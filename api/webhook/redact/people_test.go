@@ -45,7 +45,7 @@ func TestWhatsAppThroughMeta(t *testing.T) {
 		"shared contact": `"messages":[{"contacts":[{"vcard":«"QkVHSU46"»,"phones":[{"wa_id":«"4915550124"»}]}]}]`,
 		"changed number": `"messages":[{"system":{"body":«"User Ann changed from 4915550123 to 4915550124"»,
 			"customer":«"4915550123"»,"wa_id":«"4915550124"»,"new_wa_id":«4915550124»,"type":"user_changed_number"}}]`,
-		"echo":        `"message_echoes":[{"from":«"4915550999"»,"to":"4915550123","id":"wamid.C"}]`,
+		"echo":        `"message_echoes":[{"from":«"4915550999"»,"to":«"4915550123"»,"id":"wamid.C"}]`,
 		"nested echo": `"standby":{"message_echoes":[{"id":"wamid.C","message":{"to":«"4915550123"»}}]}`,
 		"call":        `"calls":[{"id":"wacid.A","from":«"4915550123"»,"to":«"4915550999"»,"event":"connect"}]`,
 		"history":     `"history":[{"threads":[{"id":«"4915550123"»,"messages":[{"to":«"4915550123"»,"id":"wamid.D"}]}]}]`,

@@ -99,7 +99,7 @@ func (w *xmlWalker) document() error {
 				return errNotXML
 			}
 			hasRoot = true
-			err = w.element(token, raw, location{}, 0)
+			_, err = w.element(token, raw, location{}, 0)
 		case xml.CharData:
 			if strings.Trim(raw, xmlSpace+byteOrderMark) != "" {
 				return errNotXML
@@ -114,13 +114,21 @@ func (w *xmlWalker) document() error {
 	}
 }
 
-// element copies an element whose start tag has just been read.
-func (w *xmlWalker) element(start xml.StartElement, tag string, parent location, depth int) error {
+// element copies an element whose start tag has just been read. It returns the element's own text, before the redaction.
+func (w *xmlWalker) element(start xml.StartElement, tag string, parent location, depth int) (string, error) {
 	if depth >= maxDepth {
-		return errTooDeep
+		return "", errTooDeep
 	}
-	at := xmlField(parent, start.Name)
-	w.startTag(start, tag, at, depth+1)
+	ofTag := xmlField(parent, start.Name)
+	at := ofTag
+	for _, attribute := range start.Attr {
+		if name, ok := parameterName(attribute.Name, attribute.Value, depth+1); ok {
+			at = at.alsoNamed(name, parent)
+		}
+	}
+	ofTag.hidesValue = at.hidesValue // the other attributes describe the parameter, so only the tag decides about them
+	w.startTag(start, tag, ofTag, depth+1)
+
 	contentStart := len(w.out)
 	sourceStart := w.in.InputOffset()
 	var text []byte // the element's own text, which CDATA, comments and children can split into pieces
@@ -129,18 +137,22 @@ func (w *xmlWalker) element(start xml.StartElement, tag string, parent location,
 		sourceEnd := w.in.InputOffset()
 		token, raw, err := w.next()
 		if err != nil {
-			return err
+			return "", err
 		}
 		switch token := token.(type) {
 		case xml.StartElement:
 			hasChildren = true
-			err = w.element(token, raw, at, depth+1)
+			var childText string
+			childText, err = w.element(token, raw, at, depth+1)
+			if name, ok := parameterName(token.Name, childText, depth+2); ok {
+				at.hidesValue = ofTag.hidesValue || parent.field(name).rule != nothing
+			}
 		case xml.CharData:
 			text = append(text, token...)
 			w.out = append(w.out, raw...)
 		case xml.EndElement:
 			if token.Name != start.Name {
-				return errNotXML
+				return "", errNotXML
 			}
 			value := string(bytes.Trim(text, xmlSpace))
 			other := redactXMLValue(value, at.rule, depth+1)
@@ -155,12 +167,12 @@ func (w *xmlWalker) element(start xml.StartElement, tag string, parent location,
 				w.out = append(w.out[:contentStart], textEscaper.Replace(other)...)
 			}
 			w.out = append(w.out, raw...)
-			return nil
+			return value, nil
 		default:
 			err = w.remark(token, raw, at.rule)
 		}
 		if err != nil {
-			return err
+			return "", err
 		}
 	}
 }

@@ -89,6 +89,32 @@ func TestXML(t *testing.T) {
 	}
 }
 
+func TestNamedXMLParameters(t *testing.T) {
+	t.Parallel()
+	for name, document := range map[string]string{
+		"text":             `<a><parameter name="password">‹x›</parameter><parameter name="to">‹ann@example.com›</parameter></a>`,
+		"spellings":        `<a xmlns:p="urn:p"><p Name="PIN">‹1›</p><p p:NAME="Card Number">‹2›</p><p name="pass&#119;ord">‹3›</p></a>`,
+		"key":              `<a><entry key="api_key">‹x›</entry><entry key="city">Rome</entry></a>`,
+		"value attribute":  `<a><p name="password" value="‹x›"/><p Value="‹x›" name="pin"/><meta name="csrf-token" content="‹x›"/></a>`,
+		"other attributes": `<p id="7" name="password" type="string" defaultValue="‹x›" cvv="‹1›">‹x›</p>`,
+		"nested content":   `<p name="credentials"> <user>‹ann›</user><list><b c="‹1›">‹<![CDATA[2]]>›</b></list><!--‹3›--></p>`,
+		"parent's tag":     `<a><card><p name="number">‹1›</p></card><order><p name="number">2</p></order></a>`,
+		"parent's name":    `<a><group name="card"><p name="number">‹1›</p><number>‹2›</number><brand>visa</brand></group></a>`,
+		"tag and name":     `<a><card name="Visa"><number>‹1›</number></card><password name="‹city›">‹x›</password></a>`,
+		"address":          `<a><p name="address">‹1 Main St›</p><p name="address"><value>‹1 Main St›</value><lat>‹1›</lat><zip>2</zip></p></a>`,
+		"name in a child":  `<member><name> password </name><id>7</id><value><string>‹x›</string></value></member>`,
+		"list of pairs":    `<dict><key>pin</key><string>‹1›</string><key>city</key><string>Rome</string></dict>`,
+		"harmless names":   `<a><p name="city" value="Rome">Rome</p><p name="">1</p><p><name>city</name><value>Rome</value></p></a>`,
+		"neighbors":        `<a><p name="pin"/><value>1</value><p><name>pin</name></p><p><value>2</value></p></a>`,
+		"product":          `<a><item name="Smart Phone" price="12"/><item><name>Smart Phone</name><price>12</price></item></a>`,
+		"namespace":        `<a xmlns:name="urn:secret" xmlns:key="urn:token">1</a>`,
+		"masked name":      `<a><p name="‹secret@example.com›">1</p><p name="/?secret=‹x›">2</p></a>`,
+	} {
+		before, after := beforeAndAfter(document)
+		assert.Equal(t, name, redactedXML(t, before), after)
+	}
+}
+
 func TestXMLIsBounded(t *testing.T) {
 	t.Parallel()
 	nested := func(levels int) string { return strings.Repeat("<a>x", levels) + strings.Repeat("</a>", levels) }

@@ -1,0 +1,49 @@
+package redact
+
+import (
+	"encoding/xml"
+	"strings"
+)
+
+// Many XML formats write a field as a parameter, whose name is not in its tag:
+//
+//	<parameter name="password">…</parameter>
+//	<entry key="password" value="…"/>
+//	<member><name>password</name><value>…</value></member>
+//
+// A name in an attribute applies to the value attribute and to the whole content. A name in a child applies only to the values
+// that follow it, because the other children of an element with a <name> are usually ordinary fields.
+
+// parameterName returns the name that an attribute or a child element with the given text gives to a parameter.
+func parameterName(of xml.Name, text string, depth int) (name label, ok bool) {
+	givesName := strings.EqualFold(of.Local, "name") || strings.EqualFold(of.Local, "key")
+	if !givesName || of.Space == "xmlns" {
+		return label{}, false
+	}
+	// A text with a sensitive part is data. It must not count as a name once that part is replaced, either, because redacting
+	// a payload again must change nothing.
+	if strings.Contains(text, Redacted) || redactText(text, depth) != text {
+		return label{}, false
+	}
+	return parseLabel(text), true
+}
+
+// alsoNamed returns the location of the content of an element at l, which an attribute has given a second name.
+func (l location) alsoNamed(name label, parent location) location {
+	named := parent.field(name)
+	l.alias = name
+	l.rule = max(l.rule, named.rule)
+	l.inAddress = l.inAddress || named.inAddress
+	l.hidesValue = l.hidesValue || named.rule != nothing
+	return l
+}
+
+// isParameterValue reports whether an attribute or a child with this name holds the value of a parameter.
+func (l label) isParameterValue() bool {
+	switch l.last {
+	case "value", "values", "val", "v", "content", "text", "data", "string":
+		return true
+	default:
+		return false
+	}
+}
