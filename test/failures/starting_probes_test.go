@@ -203,6 +203,10 @@ func (s *shop) changeProbes() []probe {
 		gitHubProbe("a large webhook", "new-secret", large, "200"),
 		apiProbe("a webhook with a password", "", "POST", "/v1/t/shop/webhooks/postmark", `{"RecordType":"Open"}`, "200",
 			"Authorization", password),
+		apiProbe("a stray percent sign", "", "POST", "/v1/t/shop/webhooks/postmark?source=default&discount=50%", `{"RecordType":"Open"}`,
+			"200", "Authorization", password),
+		apiProbe("a stray percent sign in source", "", "POST", "/v1/t/shop/webhooks/postmark?source=50%", `{"RecordType":"Open"}`,
+			"400 invalid_field", "Authorization", password),
 		redisProbe("a Redis lock", s.keptKey, "+OK"),
 		redisProbe("a revoked key takes a Redis lock", s.revokedKey, "-WRONGPASS"),
 	}

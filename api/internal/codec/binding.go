@@ -244,6 +244,27 @@ func EachParameter(raw string, do func(name, value string) *problem.Problem) *pr
 	return nil
 }
 
+// EscapeStrayPercents escapes the percent signs in each parameter of a raw query that cannot be decoded, so that EachParameter
+// reads that parameter literally. Providers of webhooks may fill a URL from a template without escaping, as in discount=50%.
+// The parameters with the names in `strict` stay as they are.
+func EscapeStrayPercents(raw string, strict ...string) string {
+	if !strings.Contains(raw, "%") {
+		return raw
+	}
+	pairs := strings.Split(raw, "&")
+	for i, pair := range pairs {
+		if _, err := url.QueryUnescape(pair); err == nil {
+			continue
+		}
+		encodedName, _, _ := strings.Cut(pair, "=")
+		name, _ := url.QueryUnescape(encodedName) // a malformed name is none of the strict ones
+		if !slices.Contains(strict, name) {
+			pairs[i] = strings.ReplaceAll(pair, "%", "%25")
+		}
+	}
+	return strings.Join(pairs, "&")
+}
+
 // field returns the field of that name, or nil.
 func (b *Binding) field(name string) *boundField {
 	for i := range b.fields {

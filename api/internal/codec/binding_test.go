@@ -251,3 +251,17 @@ func TestRecordQuery(t *testing.T) {
 		}
 	}
 }
+
+func TestEscapeStrayPercents(t *testing.T) {
+	t.Parallel()
+	for raw, want := range map[string]string{
+		"":                   "",
+		"a=b+c&&d=50%25":     "a=b+c&&d=50%25",
+		"a=50%&b=%41&%=%41%": "a=50%25&b=%41&%25=%2541%25",
+		"strict=%&a=%":       "strict=%&a=%25",
+		"%73trict=%":         "%73trict=%",
+		"strict%=1":          "strict%25=1",
+	} {
+		assert.Equal(t, raw, EscapeStrayPercents(raw, "strict"), want)
+	}
+}

@@ -192,7 +192,7 @@ func sourceFor(dir *fsm.Directory, t *fsm.Tenant, provider, name string) (*fsm.S
 func readSourceName(req *request, in *types.WebhookQuery) *problem.Problem {
 	var p *problem.Problem
 	if query := req.HTTP().URL.RawQuery; strings.Contains(query, "source") {
-		p = codec.EachParameter(query, func(name, value string) *problem.Problem {
+		p = codec.EachParameter(codec.EscapeStrayPercents(query, "source"), func(name, value string) *problem.Problem {
 			if name != "source" {
 				return nil
 			}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 	"sync"
 
+	"github.com/syllecta/syllecta/api/internal/codec"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
@@ -45,6 +47,9 @@ func (x *exchange) toLeader(ctx context.Context, leader cluster.Peer) (attemptRe
 	stream := x.route.Stream
 	f := forwarding{message: x.message(), fields: x.copyFields, watched: x.resend.ifUnapplied()}
 	f.mayWait = x.wait > 0 && !x.endsOnDrain
+	if x.route.Ingress {
+		f.url = withValidQuery(f.url)
+	}
 	if stream {
 		f.stream = x.streamBody
 		f.watched = true // a stream has no deadline that would end the attempt
@@ -68,6 +73,14 @@ func (x *exchange) toLeader(ctx context.Context, leader cluster.Peer) (attemptRe
 		return x.forwardOrRedirect(ctx, leader, f)
 	}
 	return x.forward(ctx, leader, f)
+}
+
+// withValidQuery returns a webhook's URL with a query that a ticket can cover. The handler has already checked its own
+// parameters. The leader verifies the provider's signature over calledURLHeader, which has the query as it was sent.
+func withValidQuery(called *url.URL) *url.URL {
+	valid := *called
+	valid.RawQuery = codec.EscapeStrayPercents(called.RawQuery)
+	return &valid
 }
 
 // forwardAdvice is for clients that follow no redirect, or cannot reach the leader.
