@@ -3,9 +3,11 @@ package webhook
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"mime"
 	"net/url"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 )
 
@@ -31,9 +33,15 @@ func (p *provider) readAnyBytes(s Source, r Request, secret int) (Receipt, error
 		}
 	}
 
-	acceptsAnyBody := r.Raw && !p.onlyJSON && len(r.Body) > 0
+	rawAcceptsAnyBody := !p.onlyJSON && len(r.Body) > 0
 	exceedsLimits := errors.Is(err, errTooManyIDs) || errors.Is(err, errBatchTooLarge)
-	if !acceptsAnyBody || !errors.Is(err, ErrUnreadable) || exceedsLimits {
+	if !rawAcceptsAnyBody || !errors.Is(err, ErrUnreadable) || exceedsLimits {
+		return receipt, err
+	}
+	if !r.Raw {
+		if isBinary(r.Body) {
+			err = fmt.Errorf("%w; to accept binary bodies, enable --raw for the source", err)
+		}
 		return receipt, err
 	}
 	e := Event{ID: firstHeader(r, idHeaders[p.Name]...), Payload: quote(string(toUTF8(r.Body)))}
@@ -60,6 +68,12 @@ func (r Request) isLatin1() bool {
 	_, parameters, _ := mime.ParseMediaType(r.header("Content-Type"))
 	charset := strings.ToLower(parameters["charset"])
 	return charset == "iso-8859-1" || charset == "latin1"
+}
+
+// isBinary reports whether a body is not UTF-8, or contains control characters other than white space.
+func isBinary(body []byte) bool {
+	isControl := func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }
+	return !utf8.Valid(body) || bytes.ContainsFunc(body, isControl)
 }
 
 // toUTF8 converts b to UTF-8. It keeps valid sequences, and reads every other byte as Latin-1.

@@ -160,6 +160,32 @@ func TestRawTakesAnyBytes(t *testing.T) {
 	}
 }
 
+func TestRejectionOfABinaryBodyMentionsRaw(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		provider, body string
+		mentionsRaw    bool
+	}{
+		{"standardwebhooks", "\x1f\x8b\x08", true},
+		{"stripe", "\xff\xd8", true},
+		{"stripe", "\x08\x01\x12\x02id", true}, // valid UTF-8
+		{"slack", "\x00\xff%;", true},
+		{"stripe", "{\r\n\t\"id\":", false},
+		{"hubspot", "\xff\xd8", false}, // a raw source would reject it too
+	} {
+		s := signed(t, tt.provider, tt.body)
+		what := fmt.Sprintf("%s, %q", tt.provider, tt.body)
+		_, err := Accept(s.source, s.request)
+		assert.ErrorIs(t, what, err, ErrUnreadable)
+		assert.Equal(t, what+": mentions --raw", strings.Contains(fmt.Sprint(err), "--raw"), tt.mentionsRaw)
+		if tt.mentionsRaw {
+			s.request.Raw = true
+			_, err = Accept(s.source, s.request)
+			assert.Equal(t, what+": the error of a raw source", err, nil)
+		}
+	}
+}
+
 func TestLimitsAreNamed(t *testing.T) {
 	t.Parallel()
 	for want, s := range map[string]sample{
