@@ -107,8 +107,11 @@ func printFoundEvents(t *cli.Terminal, found *types.FoundEvents) error {
 		t.Note(found.Note)
 	}
 	if found.Redacted > 0 {
-		t.Note("the payload policy has removed values such as email addresses from " + cli.Count(found.Redacted, "event") +
-			"; search for a name or a customer id instead")
+		note := "the payload policy has removed values such as email addresses from " + cli.Count(found.Redacted, "event")
+		if len(found.Events) == 0 {
+			note += "; search for a name or a customer id instead"
+		}
+		t.Note(note)
 	}
 	if found.NextCursor != "" {
 		t.Note("there may be more before " + found.SearchedBackTo.String() + "; continue with --cursor " + found.NextCursor)

@@ -39,7 +39,7 @@ func TestEventsSearchCountsRedactedEvents(t *testing.T) {
 		search = "GET /v1/admin/tenants/shop/event-search?"
 		query  = "limit=50&payloadContains=ann&raw=true"
 		notes  = "note: searched 5 payloads\nnote: 1 payload could not be searched: no key\n" +
-			"note: the payload policy has removed values such as email addresses from 3 events; search for a name or a customer id instead"
+			"note: the payload policy has removed values such as email addresses from 3 events"
 	)
 	pages := []string{search + query, search + "cursor=s.9&" + query, search + "cursor=s.5&" + query}
 	answers := map[string]string{
@@ -48,4 +48,16 @@ func TestEventsSearchCountsRedactedEvents(t *testing.T) {
 		pages[2]: `{"events":[` + eventOne + `,` + eventTwo + `],"searched":2}`,
 	}
 	program.Check(t, clitest.Case{"events search ann --raw --tenant shop", pages, eventTable, notes, cli.ExitOK}, answers)
+}
+
+func TestEventsSearchAdvisesAnotherSearchIfItFindsNothing(t *testing.T) {
+	t.Parallel()
+	const (
+		search = "GET /v1/admin/tenants/shop/event-search?limit=50&payloadContains=ann&raw=true"
+		table  = "EVENT  RECEIVED  PROVIDER  SOURCE  TYPE  STATUS  ATTEMPTS  DUPLICATES  NEXT ATTEMPT\n"
+		notes  = "note: searched 2 payloads\n" +
+			"note: the payload policy has removed values such as email addresses from 2 events; search for a name or a customer id instead"
+	)
+	answers := map[string]string{search: `{"events":[],"searched":2,"redacted":2}`}
+	program.Check(t, clitest.Case{"events search ann --raw --tenant shop", []string{search}, table, notes, cli.ExitOK}, answers)
 }
