@@ -150,6 +150,14 @@ func TestAPodIsNotReachedBySSH(t *testing.T) {
 	}
 }
 
+// With the flags of their first start, nodes whose disks are missing would create an empty cluster.
+func TestNodeWithoutSupervisorIsRestartedWithoutBootstrap(t *testing.T) {
+	t.Parallel()
+	view := clusterView{Status: cluster.Status{LeaderID: "n1", HealthyVoters: 2, Nodes: []cluster.NodeStatus{{ID: "n3", Voter: true}}}}
+	assert.Equal(t, "action", view.nodeDown()[0].Action,
+		"check the node's log, then start it again, without --bootstrap or --bootstrap-expect")
+}
+
 func TestDeadNodeMayBeRemovedIfThreeVotersRemain(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
