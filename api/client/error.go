@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -201,6 +202,13 @@ func errorOf(resp *http.Response, body []byte) *Error {
 	return e
 }
 
+// impliedByNoMember are the reasons that every node outside a cluster gives. They are matched in full, because a longer
+// reason of the same check may explain why the node is not a member.
+var impliedByNoMember = []string{
+	"no leader is known, or the leader is not ready",
+	"this node has not caught up with the leader since it started",
+}
+
 // failedChecks returns the reasons in a response of /readyz, and "" for any other text.
 func failedChecks(body string) string {
 	var reasons []string
@@ -208,6 +216,9 @@ func failedChecks(body string) string {
 		if _, reason, ok := strings.Cut(line, " failed: "); ok && strings.HasPrefix(line, "[-]") {
 			reasons = append(reasons, strings.TrimSpace(reason))
 		}
+	}
+	if strings.Contains(body, "[-]member failed: ") {
+		reasons = slices.DeleteFunc(reasons, func(reason string) bool { return slices.Contains(impliedByNoMember, reason) })
 	}
 	return strings.Join(reasons, "; ")
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/go-json-experiment/json"
 
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/internal/harness"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -84,4 +85,18 @@ func TestLogOfANodeInNoCluster(t *testing.T) {
 			return l.Level == "WARN" && strings.Contains(l.Reason, "start it with --bootstrap")
 		})
 	})
+}
+
+// The client recognizes the implied reasons by their text, so this test fails if a node rewords them.
+func TestNodeInNoClusterIsNotReadyForOneReason(t *testing.T) {
+	t.Parallel()
+	n := harness.PlanCluster(t, 1).Nodes[0]
+	n.Args = nil // the planned flags would bootstrap a cluster
+	n.Start()
+	var output string
+	testcluster.Eventually(t, "the node says that it has not joined", func() bool {
+		output, _ = harness.Command(t.Context(), n, "ready") // fails, because the node is not ready
+		return strings.Contains(output, "has not joined a cluster")
+	}, func() string { return output })
+	assert.Lacks(t, "the output", output, "leader")
 }
