@@ -7,6 +7,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // mustBundle runs `cluster bundle`, and returns the files of the directory.
@@ -67,6 +68,16 @@ func TestLaterBundlesJoinARebuiltCluster(t *testing.T) {
 	}
 	if later := mustBundle(t, dir, "alpha2=alpha beta gamma delta"); strings.Contains(later["delta.tar"], "bootstrap") {
 		t.Error("the bundle of a later node would create a cluster")
+	}
+}
+
+// An operator who started the nodes by hand may have a CA from "tls init", or none.
+func TestUpWithoutAFileLeadsToTheGuideForNodesStartedByHand(t *testing.T) {
+	t.Parallel()
+	for name, dir := range map[string]string{"without a CA": t.TempDir(), "with a CA": dirAfterAReplacement(t)} {
+		_, errText, code := program.Run(t, nil, "up", "--dir", dir, "--replace", "beta")
+		assert.Equal(t, name+": exit code", code, cli.ExitUsage)
+		assert.Contains(t, name+": stderr", errText, "syllecta manual tasks/three-nodes.md", "syllecta cluster up USER@HOST1")
 	}
 }
 

@@ -49,12 +49,13 @@ func (v surveyor) loadFile(request Request) (s survey, err error) {
 // explainMissingFile returns the error for a run that has neither machines nor cluster.toml. It takes no machines from the
 // directory, whose certificates are named after node ids, and include those of removed nodes.
 func (v surveyor) explainMissingFile(path string) error {
-	const nameMachines = "to create it, pass the machines as arguments: syllecta cluster up USER@HOST1 USER@HOST2 USER@HOST3"
-	if len(v.dir.CAs()) == 0 {
-		return cli.UsageErrorf("%s does not exist; %s", path, nameMachines)
+	otherWays := "If you started the nodes by hand, see \"syllecta manual tasks/three-nodes.md\" instead."
+	if len(v.dir.CAs()) > 0 {
+		otherWays += " If you installed the cluster from bundles, use \"syllecta cluster bundle\" instead; " +
+			"for the steps, run: syllecta manual tasks/nodes-with-bundles.md."
 	}
-	return cli.UsageErrorf("%s does not exist. If you installed the cluster from bundles, use \"syllecta cluster bundle\" instead; "+
-		"for the steps, run: syllecta manual tasks/nodes-with-bundles.md. Otherwise, %s", path, nameMachines)
+	return cli.UsageErrorf("%s does not exist. %s Otherwise, to create it, pass the machines as arguments: "+
+		"syllecta cluster up USER@HOST1 USER@HOST2 USER@HOST3", path, otherWays)
 }
 
 // complete adds the machines, the directory and the cluster to a survey. It stops early if the machines or the file
