@@ -178,7 +178,9 @@ to new audit log entries.`,
 			return errors.New("the server ignored --audit-keys, which requires version 0.6.0 or later; any other changes were applied")
 		}
 		return f.Print(changed, err, func() error {
-			noteAuditKeys(f.Term, changed)
+			if change.AuditKeys != nil {
+				noteAuditKeys(f.Term, changed)
+			}
 			return printTenants(f.Term, *changed)
 		})
 	})
