@@ -10,6 +10,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
+	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
 // unresolvable has an invalid host name, so its lookup fails without a name server.
@@ -156,7 +159,12 @@ func TestNewMachineWithTakenID(t *testing.T) {
 	formed(t, append(members, h.start(t)))
 }
 
+// TestRemovalIsAdvisedLast: a removal cannot be undone. So the message leaves it to the runbook, which warns of it first.
 func TestRemovalIsAdvisedLast(t *testing.T) {
 	t.Parallel()
-	wantInOrder(t, differentDisk("n2"), "mount its disk", "new id", "only if", "remove n2")
+	const runbook = "emergencies/cannot-join.md"
+	message := differentDisk("n2")
+	wantInOrder(t, message, "another data directory", "unmounted disk", "lost disk", "syllecta manual "+runbook)
+	assert.Lacks(t, "the message", message, "remove")
+	wantInOrder(t, mdtest.Read(t, "docs/"+runbook).Text, "Do not remove a member", "`another data directory`")
 }

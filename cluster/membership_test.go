@@ -317,7 +317,7 @@ func TestEmptiedDisk(t *testing.T) {
 	closeNode(t, followers[0])
 	hosts[at].cfg.DataDir = t.TempDir()
 	back := hosts[at].start(t)
-	waitForReason(t, back, "another data directory", "remove "+back.ID(), "new id")
+	waitForReason(t, back, "another data directory", "syllecta manual emergencies/cannot-join.md")
 	noCluster(t, back)
 	if leader.memberStatus(back.clusterView.self).Reachable {
 		waitFor(t, "the leader not to take it for the member", func() bool { return !leader.memberStatus(back.clusterView.self).Reachable })

@@ -117,7 +117,7 @@ func TestRefusalToJoinIsLoggedOnce(t *testing.T) {
 			m.refusedToJoin(peer, "it has no leader now")
 		}
 	}
-	if len(r.all()) != 2 || !r.has("WARN", "volume") {
+	if len(r.all()) != 2 || !r.has("WARN", "another data directory") {
 		t.Errorf("got %q", r.all())
 	}
 }

@@ -109,11 +109,10 @@ func (hs *handshake) otherClusterName(peer hello) string {
 		peer.NodeID, peer.ClusterName, hs.clusterView.self, hs.cfg.ClusterName)
 }
 
-// differentDisk names the removal last, because it cannot be undone.
+// differentDisk leaves the remedies to the runbook, because they depend on the cause, and a removal cannot be undone.
 func differentDisk(id raft.ServerID) string {
-	return fmt.Sprintf("%[1]s is a member with another data directory; if this machine is %[1]s, mount its disk or volume, "+
-		"and restart it; if it is a new machine, %[2]s; only if the data of %[1]s is lost for good, "+
-		"remove %[1]s from the cluster, and treat this machine as new", id, takeNewID)
+	return string(id) + " is a member with another data directory; for an unmounted disk, a lost disk or a new machine, " +
+		"see `syllecta manual emergencies/cannot-join.md`"
 }
 
 func orNone(clusterID string) string {
