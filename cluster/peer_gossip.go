@@ -67,6 +67,8 @@ type gossip struct {
 // A restart of gossip creates a new instance. That instance gets a new view, because the timers of the stopped instance keep
 // running, and still declare nodes dead. mu guards the field alive.
 type gossipView struct {
+	probes *udpProbes // is told which nodes are alive
+
 	mu    sync.Mutex
 	alive map[raft.ServerID]gossipMeta
 }
@@ -111,10 +113,12 @@ func (g *gossip) config(label string) (*memberlist.Config, error) {
 	c := memberlist.DefaultLANConfig()
 	c.Name = string(g.clusterView.self)
 	c.Label = label
-	c.Logger = gossipLogger(g.log)
+	probes := newUDPProbes()
+	c.Ping = probes
+	c.Logger = gossipLogger(g.log, probes)
 	c.Delegate = g
 	c.Alive = g
-	view := &gossipView{alive: make(map[raft.ServerID]gossipMeta)}
+	view := &gossipView{probes: probes, alive: make(map[raft.ServerID]gossipMeta)}
 	g.view.Store(view)
 	c.Events = view
 	c.DeadNodeReclaimTime = reclaimAfter
@@ -246,6 +250,7 @@ func (v *gossipView) NotifyJoin(peer *memberlist.Node) {
 	if json.Unmarshal(peer.Meta, &meta) != nil {
 		return
 	}
+	v.probes.add(peer.Name)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.alive[raft.ServerID(peer.Name)] = meta
@@ -256,6 +261,7 @@ func (v *gossipView) NotifyUpdate(peer *memberlist.Node) { v.NotifyJoin(peer) }
 
 // NotifyLeave implements memberlist.EventDelegate. memberlist also calls it for nodes that have died.
 func (v *gossipView) NotifyLeave(peer *memberlist.Node) {
+	v.probes.remove(peer.Name)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.alive, raft.ServerID(peer.Name))

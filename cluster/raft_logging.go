@@ -115,9 +115,14 @@ func raftAttr(key string, value any) slog.Attr {
 }
 
 // gossipLogger makes memberlist, which writes lines like "[WARN] memberlist: …", log through slog.
-func gossipLogger(logger *slog.Logger) *log.Logger { return log.New(&lineLogger{logger}, "", 0) }
+func gossipLogger(logger *slog.Logger, probes *udpProbes) *log.Logger {
+	return log.New(&lineLogger{logger: logger, probes: probes}, "", 0)
+}
 
-type lineLogger struct{ logger *slog.Logger }
+type lineLogger struct {
+	logger *slog.Logger
+	probes *udpProbes // memberlist reports a failed UDP probe only in its log
+}
 
 var (
 	gossipLevel = regexp.MustCompile(`^\[[A-Z]+\] `)
@@ -129,8 +134,9 @@ func (w *lineLogger) Write(line []byte) (int, error) {
 	level := string(gossipLevel.Find(line))
 	msg := strings.TrimSpace(string(line[len(level):]))
 	noUDP := gossipNoUDP.FindStringSubmatch(msg)
+	udpBlocked := noUDP != nil && w.probes.fail(noUDP[1])
 	switch {
-	case noUDP != nil:
+	case udpBlocked:
 		w.logger.Warn("a peer responds over TCP but not over UDP; open its gossip port for UDP", "peer", noUDP[1])
 	case strings.HasPrefix(level, "[ERR") && !harmless.MatchString(msg):
 		w.logger.Error(msg)

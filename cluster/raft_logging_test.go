@@ -133,11 +133,10 @@ func TestGossipLogger(t *testing.T) {
 		{"[ERR] memberlist: Push/Pull with n3 failed: connect: connection refused", "DEBUG"},
 		{"[ERR] memberlist: discarding packet with unacceptable label", "DEBUG"},
 		{"[ERR] memberlist: Conflicting address for n3. Mine: 10.0.0.13:4200 Theirs: 10.0.0.17:4200 Old state: 0", "DEBUG"},
-		{"[WARN] memberlist: Was able to connect to n3 over TCP but UDP probes failed, network may be misconfigured",
-			"WARN a peer responds over TCP but not over UDP; open its gossip port for UDP peer=n3"},
+		{"[WARN] memberlist: Was able to connect to n3 over TCP but UDP probes failed, network may be misconfigured", "DEBUG"},
 	} {
 		r := newRecorder()
-		gossipLogger(slog.New(r)).Print(c.line)
+		gossipLogger(slog.New(r), newUDPProbes()).Print(c.line)
 		if got := r.all(); len(got) != 1 || !strings.HasPrefix(got[0], c.want) {
 			t.Errorf("%s: got %q, want %q", c.line, got, c.want)
 		}
