@@ -34,12 +34,16 @@ func TestREADMEInEachShell(t *testing.T) {
 			assert.Must(t, os.Symlink(harness.Binary(), filepath.Join(bin, "syllecta")))
 			l.run(fmt.Sprintf("export PATH=%q:$PATH TMPDIR=%q\n", bin, t.TempDir()), "")
 			ports := ownPortsForREADME(t)
-			for _, step := range readme.Section("Start, add and remove nodes").Blocks("bash") {
+			steps := readme.Section("Start, add and remove nodes").Blocks("bash")
+			l.run(ports.Replace(steps[0].Code), "…")
+			l.run("syllecta cluster status | grep -c ' yes '\n", "3") // the column VOTE
+			for _, step := range steps[1:] {
 				l.run(ports.Replace(step.Code), cmp.Or(step.Output, "…"))
 			}
 			l.run(`api $SYLLECTA_SERVER/v1/record -d '{"scope":"orders","key":"order-1001"}'`+"\n", `{"cached":false,"locked":true,…}`)
 			stop := l.find(readme.Text, "`(kill [^`]+)`")
 			l.run(stop+"\nwait\n", "") // returns only if no node is left
+			l.run("sleep() { :; }\nawait_voters 3 2>/dev/null || echo failed\n", "gave up…\nfailed")
 		})
 	}
 }
