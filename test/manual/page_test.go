@@ -72,6 +72,36 @@ func (p *manualPage) without(heading string) *manualPage {
 	return p
 }
 
+// follow runs the blocks under some headings, in that order, as a reader does who follows the page's links. The blocks stay in
+// the page, so that they can run again.
+func (p *manualPage) follow(headings ...string) {
+	p.site.t.Helper()
+	p.followOn(nil, headings...)
+}
+
+// followOn is like follow, but for other nodes than those of the page's example. The operator's blocks stay on that machine.
+func (p *manualPage) followOn(nodes []string, headings ...string) {
+	p.site.t.Helper()
+	for _, heading := range headings {
+		for _, b := range p.under(heading) {
+			if nodes != nil && b.machines[0] != operator {
+				b.machines = nodes
+			}
+			p.runOnItsMachines(b)
+		}
+	}
+}
+
+// under returns the blocks under a heading, which must have some.
+func (p *manualPage) under(heading string) []pageBlock {
+	p.site.t.Helper()
+	blocks := slices.DeleteFunc(slices.Clone(p.blocks), func(b pageBlock) bool { return b.heading != heading })
+	if len(blocks) == 0 {
+		p.site.t.Fatalf("%s has no commands left under %q", p.name, heading)
+	}
+	return blocks
+}
+
 // run runs all blocks that are left.
 func (p *manualPage) run() {
 	p.site.t.Helper()
@@ -91,18 +121,23 @@ func (p *manualPage) runUntil(heading string) {
 func (p *manualPage) runBlocks(count int) {
 	p.site.t.Helper()
 	for _, b := range p.blocks[:count] {
-		for _, machine := range b.machines {
-			attempt := func() error { return p.runBlock(machine, b) }
-			err := attempt()
-			if err != nil && strings.HasPrefix(b.heading, "Check") {
-				err = repeat(attempt)
-			}
-			if err != nil {
-				p.site.t.Fatalf("%s, %q, on %s:\n%s%v", p.name, b.heading, machine, b.commands, err)
-			}
-		}
+		p.runOnItsMachines(b)
 	}
 	p.blocks = p.blocks[count:]
+}
+
+func (p *manualPage) runOnItsMachines(b pageBlock) {
+	p.site.t.Helper()
+	for _, machine := range b.machines {
+		attempt := func() error { return p.runBlock(machine, b) }
+		err := attempt()
+		if err != nil && strings.HasPrefix(b.heading, "Check") {
+			err = repeat(attempt)
+		}
+		if err != nil {
+			p.site.t.Fatalf("%s, %q, on %s:\n%s%v", p.name, b.heading, machine, b.commands, err)
+		}
+	}
 }
 
 func (p *manualPage) runBlock(machine string, b pageBlock) error {

@@ -242,8 +242,11 @@ func (s *site) serve(handler http.HandlerFunc) string {
 	return server.URL
 }
 
-// log returns the journal of a machine's node, even if the machine is off.
+// log returns the log of a machine's node, even if the machine is off. That is its journal, unless it was started by hand.
 func (s *site) log(machine string) string {
+	if byHand, err := os.ReadFile(s.path(machine, operatorHome+"/syllecta.log")); err == nil {
+		return string(byHand)
+	}
 	// The output says why, if there is no journal.
 	out, _ := exec.Command("journalctl", "--directory", s.path(machine, "/var/log/journal"), "--unit=syllecta", "--output=cat").CombinedOutput()
 	return string(out)
