@@ -212,8 +212,10 @@ func (v *visit) sayReach(s *payloadProgress) string {
 		text += "."
 	}
 	if s.Redacted > 0 {
-		text += " The payload policy has removed values such as email addresses from " + count(s.Redacted, "event", "events") +
-			". Search for a name or a customer id instead."
+		text += " The payload policy has removed values such as email addresses from " + count(s.Redacted, "event", "events") + "."
+		if len(s.Events) == 0 {
+			text += " Search for a name or a customer id instead."
+		}
 	}
 	return text
 }
