@@ -28,6 +28,8 @@ func TestWordsAboutTheCluster(t *testing.T) {
 		{sayCluster(of(5, 5, "n1")), "Healthy. Can tolerate 2 node failures."},
 		{sayCluster(of(5, 4, "n1")), "Degraded. Can tolerate 1 node failure."},
 		{sayRemoval(&types.RemovedNode{}), "This node is a non-voter, so the other nodes are not affected."},
+		{sayRemoval(&types.RemovedNode{Voter: true, Voters: 1, Quorum: 1}),
+			"This would leave 1 node, of which 0 would be healthy. 1 is needed, so writes would stop. Start the others first."},
 		{sayRemoval(&types.RemovedNode{Voter: true}), "This node is the only voter. The cluster cannot run without it."},
 		{sayRemoval(&types.RemovedNode{Voter: true, Voters: 3, HealthyVoters: 3, Quorum: 2, Safe: true}), "The cluster continues with 3 nodes, and can tolerate 1 node failure."},
 		{ago(59 * time.Second), "59 s ago"},

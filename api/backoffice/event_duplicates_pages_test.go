@@ -29,7 +29,7 @@ func TestDuplicatesByProvider(t *testing.T) {
 	h.b = apitest.SignedIn(t, h.Server, h.Key)
 
 	const tab = eventsPage + "?status=cached"
-	wantText(h.b, eventsPage, "Duplicates 9 (cached)", "!By provider")
+	wantText(h.b, eventsPage, "Duplicates (cached) 9", "!By provider")
 	wantText(h.b, tab, "By provider: shopify 5 stripe 3 github 1 ", "!adyen 0")
 	wantText(h.b, tab+"&last=week", "By provider: stripe 10 shopify 5 github 1 ")
 	wantText(h.b, tab+"&provider=stripe&source=eu", "By provider: stripe 2 ", "!shopify 5")

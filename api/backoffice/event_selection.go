@@ -214,7 +214,7 @@ func ignoreEvents(ctx context.Context, v *visit) (page, error) {
 func (v *visit) askToIgnoreMore(filter types.EventFilter, matched, shown int64) (page, error) {
 	l := eventList{query: v.r.URL.Query()}
 	v.send(http.StatusConflict, "question.html", question{
-		Title: words.Number(matched) + " events match now, instead of " + words.Number(shown),
+		Title: count(matched, "event matches", "events match") + " now, instead of " + words.Number(shown),
 		Text:  "Your action was not performed. The additional events were queued in the meantime, for example by a replay.",
 		Verb:  "Ignore " + count(matched, "event", "events"),
 		Bad:   true,

@@ -59,7 +59,7 @@ func TestOverviewAndEventsCountDuplicatesAlike(t *testing.T) {
 		g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "charge.succeeded"))
 	}
 	b.Want(b.Send("GET", "/backoffice/t/demo", nil), 200, "and 3 duplicates")
-	b.Want(b.Send("GET", "/backoffice/t/demo/events", nil), 200, `Duplicates <span class="faint">3<`)
+	b.Want(b.Send("GET", "/backoffice/t/demo/events", nil), 200, `Duplicates (cached) <span class="faint">3<`)
 }
 
 func TestEventsSayHowFarTheHistoryReaches(t *testing.T) {

@@ -158,7 +158,7 @@ func sayLapsed(n int, more bool) string {
 	case more && n == 0:
 		return "No lapsed locks found so far."
 	case more:
-		return "More than " + words.Number(int64(n)) + " locks lapsed without a result."
+		return "More than " + count(int64(n), "lock", "locks") + " lapsed without a result."
 	case n == 0:
 		return "No lapsed locks."
 	default:
