@@ -571,7 +571,7 @@ func (v *visit) openEvent(ctx context.Context, id string) (*openEvent, error) {
 		o.PayloadAbsent = "The request had no body. The event consists of the headers below."
 		o.ShowsHeaders = true
 	}
-	o.Lines, o.Cut = linesOf(e.Payload)
+	o.Lines, o.Cut = payloadLines(e.Payload)
 	o.ShowCommand = v.withTenant("syllecta events show " + e.EventID)
 	return o, nil
 }

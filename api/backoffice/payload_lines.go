@@ -7,6 +7,7 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"unicode"
 
 	"github.com/go-json-experiment/json/jsontext"
 )
@@ -14,12 +15,46 @@ import (
 // maxShownPayload is how many bytes of a payload a page shows.
 const maxShownPayload = 64 << 10
 
-// jsonLine is a line of formatted JSON. Name is the field's name with its colon, or "".
+// maxShownLines is how many lines of a text a page shows. Within maxShownPayload, a text could have 65,000 empty ones.
+const maxShownLines = 5000
+
+// jsonLine is a line of formatted JSON, or of a text. Name is the field's name with its colon, or "".
 type jsonLine struct{ Indent, Name, Value string }
 
 var jsonField = regexp.MustCompile(`^( *)("(?:[^"\\]|\\.)*":)?(.*)$`)
 
-// linesOf formats a payload. cut is set if the text was truncated to maxShownPayload.
+// lineEnds rewrites all that a browser takes for the end of a line.
+var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
+
+// payloadLines formats an event's payload. The API returns a body that is not JSON, such as XML, as a JSON string, which is
+// unreadable with its escapes. Only binary data keeps them, because they tell its control characters apart.
+func payloadLines(payload json.RawMessage) (lines []jsonLine, cut bool) {
+	var text string
+	isString := bytes.HasPrefix(payload, []byte(`"`)) && json.Unmarshal(payload, &text) == nil
+	if !isString || strings.ContainsFunc(text, isBinary) {
+		return linesOf(payload)
+	}
+	text, cut = shownStart(lineEnds.Replace(text))
+	for line := range strings.Lines(text) {
+		if len(lines) == maxShownLines {
+			return lines, true
+		}
+		lines = append(lines, jsonLine{Value: strings.TrimSuffix(line, "\n")})
+	}
+	return lines, cut
+}
+
+func isBinary(r rune) bool { return unicode.IsControl(r) && !strings.ContainsRune("\t\r\n", r) }
+
+// shownStart truncates a text to maxShownPayload, and reports whether it was longer.
+func shownStart(text string) (start string, cut bool) {
+	if len(text) <= maxShownPayload {
+		return text, false
+	}
+	return strings.ToValidUTF8(text[:maxShownPayload], ""), true
+}
+
+// linesOf formats JSON. cut is set if the text was truncated to maxShownPayload.
 func linesOf(payload json.RawMessage) (lines []jsonLine, cut bool) {
 	if payload == nil {
 		return nil, false
@@ -28,10 +63,7 @@ func linesOf(payload json.RawMessage) (lines []jsonLine, cut bool) {
 	if err != nil {
 		return []jsonLine{{Value: string(payload)}}, false
 	}
-	cut = len(text) > maxShownPayload
-	if cut {
-		text = strings.ToValidUTF8(text[:maxShownPayload], "")
-	}
+	text, cut = shownStart(text)
 	for line := range strings.Lines(text) {
 		if m := jsonField.FindStringSubmatch(strings.TrimSuffix(line, "\n")); m != nil {
 			lines = append(lines, jsonLine{m[1], m[2], m[3]})

@@ -1,0 +1,39 @@
+package backoffice
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/syllecta/syllecta/internal/assert"
+)
+
+func TestTextPayloadLines(t *testing.T) {
+	t.Parallel()
+	quoted := func(text string) json.RawMessage { return assert.MustGet(json.Marshal(text)) }
+	for name, c := range map[string]struct {
+		payload json.RawMessage
+		want    string // the lines, separated by |
+		cut     bool
+	}{
+		"XML":              {quoted("<a b=\"c\">\n\t<d/>\n\n</a>\n"), "<a b=\"c\">|\t<d/>||</a>", false},
+		"one line":         {quoted(`<a b="c"/>`), `<a b="c"/>`, false},
+		"CRLF and CR":      {quoted("a\r\nb\rc\r\n"), "a|b|c", false},
+		"binary":           {quoted("a\x00\nb"), `"a\u0000\nb"`, false},
+		"JSON":             {json.RawMessage(`["a\nb"]`), `[|"a\nb"|]`, false},
+		"null":             {json.RawMessage(`null`), "null", false},
+		"none":             {nil, "", false},
+		"most bytes":       {quoted(strings.Repeat("a", maxShownPayload)), strings.Repeat("a", maxShownPayload), false},
+		"cut in character": {quoted("a\nb" + strings.Repeat("ä", maxShownPayload)), "a|b" + strings.Repeat("ä", maxShownPayload/2-2), true},
+		"most lines":       {quoted(strings.Repeat("\n", maxShownLines)), strings.Repeat("|", maxShownLines-1), false},
+		"too many lines":   {quoted(strings.Repeat("\r", maxShownLines+1)), strings.Repeat("|", maxShownLines-1), true},
+	} {
+		lines, cut := payloadLines(c.payload)
+		var values []string
+		for _, line := range lines {
+			values = append(values, line.Value)
+		}
+		assert.Equal(t, name+": lines", strings.Join(values, "|"), c.want)
+		assert.Equal(t, name+": cut", cut, c.cut)
+	}
+}
