@@ -44,5 +44,7 @@
 //
 // A live page refreshes itself by polling its own URL. The response to a poll has only the page's content, without the layout.
 // If the content has changed, htmx morphs it in place. A poll does not count as user activity, so it does not extend the session.
-// While the poll of any element is overdue, the page says that it is out of date (static/app.live.js).
+// While the poll of any element is overdue, the page says that it is out of date (static/app.live.js). While an open dialog
+// or a field with the focus holds an update back, it says that updates are paused. Give each row of a live list an id, so that the
+// focus and a selection stay with their row.
 package backoffice

@@ -123,6 +123,7 @@ func TestPolls(t *testing.T) {
 	b.Cookie = ""
 	ended := b.Send("GET", "/backoffice/t/demo", nil, "Syllecta-Poll: 1", "HX-Request: true")
 	b.Want(ended, 403, `<dialog id="signed-out"`)
+	assert.Equal(t, "Syllecta-Session-Ended", ended.Header().Get("Syllecta-Session-Ended"), "1")
 	if ended.Header().Get("HX-Retarget") != "body" || ended.Header().Get("HX-Reswap") != "beforeend" {
 		t.Errorf("the dialog takes the place of the page: %v", ended.Header())
 	}
@@ -136,6 +137,7 @@ func TestPollOfAStartingNode(t *testing.T) {
 	b.Server = apitest.NewServer(t, nil, nil)
 	w := b.Send("GET", "/backoffice/t/demo", nil, "Syllecta-Poll: main", "HX-Request: true")
 	assert.Equal(t, "status", w.Code, http.StatusNoContent)
+	assert.Equal(t, "Syllecta-Session-Ended", w.Header().Get("Syllecta-Session-Ended"), "")
 	assert.Equal(t, "Set-Cookie", w.Header().Get("Set-Cookie"), "")
 
 	// A form asks before it leaves the page. The node would reject it, so status 204 would lose its input.

@@ -430,6 +430,9 @@ type problem struct {
 // fail responds with the error page for err. No other function renders error pages.
 func (v *visit) fail(err error) {
 	signedOut := errors.Is(err, errSignedOut) || client.CodeOf(err) == "invalid_api_key"
+	if v.poll() && signedOut {
+		v.w.Header().Set("Syllecta-Session-Ended", "1") // for the notice of a page that cannot open the sign-in dialog yet
+	}
 	if v.poll() && !v.pollShows(err, signedOut) {
 		v.w.WriteHeader(http.StatusNoContent)
 		return

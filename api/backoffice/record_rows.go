@@ -3,6 +3,8 @@ package backoffice
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -20,6 +22,7 @@ const filterTimeLimit = 2 * time.Second
 
 // recordRow is a lock or a completed record in a list.
 type recordRow struct {
+	ID                       string // of the HTML element, or "" in a list without live updates
 	Scope, Key, Owner, Fence string
 	State                    state
 	Twice                    string // a warning that the work may have run more than once, or ""
@@ -68,6 +71,14 @@ func (v *visit) recordRows(ctx context.Context, q types.LockQuery) (rows []recor
 		rows = append(rows, v.completedRow(&completed[i], now))
 	}
 	return rows, q.Cursor, searched, nil
+}
+
+// identifyRows gives each row an id, by which a live update recognizes it. A key may contain characters that an id must not.
+func identifyRows(rows []recordRow) {
+	for i := range rows {
+		sum := sha256.Sum256(fmt.Appendf(nil, "%q%q", rows[i].Scope, rows[i].Key))
+		rows[i].ID = fmt.Sprintf("record-%x", sum[:8])
+	}
 }
 
 func (v *visit) lockRow(l *types.Lock, now time.Time) recordRow {

@@ -131,6 +131,7 @@ func (p *recordsPage) addRows(ctx context.Context, v *visit, cursor string) (nex
 	q.Limit = listedRecords
 	var searched int64
 	p.Rows, next, searched, err = v.recordRows(ctx, q)
+	identifyRows(p.Rows)
 	if !q.Filtered() {
 		return next, err
 	}

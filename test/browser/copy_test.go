@@ -59,7 +59,7 @@ func (b *tab) checkCopyButtons(page string, count int) {
 		want := b.clickCopy(button)
 		b.await(`sawTick`)
 		b.await(`document.activeElement === ` + button)
-		b.await(`getSelection().isCollapsed`) // a selection would hold the live updates
+		b.await(`getSelection().isCollapsed`)
 		assert.Equal(b.t, fmt.Sprintf("%s: the clipboard after button %d", page, i), b.paste(), want)
 		b.await(`!(` + ticked + `)`)
 	}

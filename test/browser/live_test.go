@@ -320,7 +320,9 @@ func TestHeldSearchIsNotOverdue(t *testing.T) {
 	b.fill("scope", "ord")
 	proxy.disturb("payloads", nil)
 	b.seeNo(outOfDate)
-	b.await(`waits.size === 0`)
+	b.expireWaits()
+	b.see(updatesPaused)
+	assert.Lacks(t, "the page", b.text(), outOfDate)
 	b.await(`document.activeElement.blur(), true`)
 	b.see("back to the oldest event")
 }

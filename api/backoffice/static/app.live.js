@@ -1,24 +1,38 @@
 // Live parts poll by themselves. Each sends its last ETag, so most responses are empty.
 // A page says that it is out of date while a part has waited too long for a successful poll. The part keeps its content, and polls on.
+// It says that updates are paused while a part has held one back for too long, so as not to disturb the visitor.
 /* global $, htmx, paused -- from app.js, which is served in the same file */
 
 // Shorter waits are normal: a node may wait for an election, and a navigation or a download may abort a poll.
 const overdueMs = 5000
 const firstRetryMs = 1000
+const resumeCheckMs = 250
 
 const liveParts = '[hx-trigger^=every]'
 // tags has, by the id of a part, the ETag of the content that it shows.
 const tags = new Map()
 // pending has an entry for each part that has polled since its last success.
 const pending = new Map()
+// held has an entry for each part that has held an update back since its last update.
+const held = new Map()
+// currentAt has, for each part, the time at which its content was last known to be current.
+const currentAt = new WeakMap()
+// sessionEnded is set if the response to the latest poll has said so.
+let sessionEnded = false
 
 const isPoll = ctx => ctx.sourceEvent?.type === 'every'
 const poll = part => htmx.trigger(part, 'every', {}, false)
 
-// busy reports whether a change of the content would disturb the visitor.
-function busy() {
-  const typing = document.activeElement.matches('main :is(input, textarea, select)')
-  return paused || typing || $('dialog[open], :popover-open') || !getSelection().isCollapsed
+// obstacle says what the visitor must do before a part can change without disturbing them. It returns '' if the part may change.
+function obstacle(part) {
+  if ($('dialog[open]')) return 'Close the dialog'
+  if ($(':popover-open')) return 'Close the menu'
+  if (document.activeElement.matches('main :is(input, textarea, select)')) return 'Leave the field'
+  if (paused) return $('[data-live]') ? 'Click Live' : 'Press the period key'
+
+  // A selection survives an update. But the advice to copy by hand does not, and a search replaces its part twice per second.
+  const selectionIsAtRisk = $('#copy-failed', part) || part.id === 'payloads'
+  return selectionIsAtRisk && !getSelection().isCollapsed ? 'Clear the selection' : ''
 }
 
 // isOurContent tells a node's response from a page of a proxy. A proxy may remove headers, but its own pages are whole documents.
@@ -34,9 +48,14 @@ addEventListener('htmx:before:request', e => {
   if (!isPoll(ctx)) return
   if (document.hidden) return e.preventDefault()
   const part = ctx.sourceElement
-  // A busy page polls only to notice an outage. The steps of a search cost too much for that.
-  const searchIsHeld = part.id === 'payloads' && busy()
-  if (searchIsHeld || $('#signed-out')) {
+  if ($('#signed-out')) {
+    endWait(part)
+    endHold(part)
+    return e.preventDefault()
+  }
+  // A part with an obstacle polls only to notice a change or an outage. The steps of a search cost too much for that.
+  if (part.id === 'payloads' && obstacle(part)) {
+    startHold(part)
     endWait(part)
     return e.preventDefault()
   }
@@ -52,18 +71,29 @@ addEventListener('htmx:after:request', e => {
   if (!isPoll(ctx)) return
   const { status, headers } = ctx.response
   const part = ctx.sourceElement
-  if (status === 304) return endWait(part)
+  sessionEnded = headers.has('Syllecta-Session-Ended')
+  updateNotice()
+  if (status === 304) {
+    markCurrent(part)
+    return endWait(part)
+  }
 
   // Anything else, such as a proxy's error page, would replace the part and so end its polls.
   if (!isOurContent(ctx)) return e.preventDefault()
-  if (busy()) {
+  if (obstacle(part)) {
+    startHold(part)
     if (status === 200) endWait(part)
     return e.preventDefault()
   }
   // An error page has no ETag. With the earlier one, a 304 would leave the error on the screen.
   tags.set(part.id, headers.get('ETag'))
+  const opensDialog = headers.has('HX-Retarget') // such as the sign-in, which leaves the content as it is
+  if (opensDialog) endHold(part)
+  else markCurrent(part)
   endWait(part)
 })
+
+addEventListener('signed-in', () => { sessionEnded = false })
 
 // One lost poll must not make a page overdue just because it polls rarely.
 addEventListener('htmx:finally:request', e => {
@@ -73,10 +103,13 @@ addEventListener('htmx:finally:request', e => {
   wait.retry = setTimeout(() => poll(ctx.sourceElement), firstRetryMs)
 })
 
-// A swap may remove a part, or end its polls.
+// A swap may add a part, remove one, or end its polls.
 addEventListener('htmx:after:swap', () => {
-  for (const part of pending.keys()) {
-    if (!part.isConnected || !part.matches(liveParts)) endWait(part)
+  markNewParts()
+  for (const part of [...pending.keys(), ...held.keys()]) {
+    if (part.isConnected && part.matches(liveParts)) continue
+    endWait(part)
+    endHold(part)
   }
 })
 
@@ -93,13 +126,7 @@ addEventListener('visibilitychange', () => {
 })
 
 function startWait(part) {
-  if (pending.has(part)) return
-  const wait = { since: new Date(), overdue: false }
-  wait.timer = setTimeout(() => {
-    wait.overdue = true
-    updateNotice()
-  }, overdueMs)
-  pending.set(part, wait)
+  if (!pending.has(part)) pending.set(part, startDelay())
 }
 
 function endWait(part) {
@@ -109,13 +136,69 @@ function endWait(part) {
   updateNotice()
 }
 
-// updateNotice keeps the notice outside main, where a swap cannot remove it. Its text stays the same while it is shown, because
-// a screen reader would announce each change.
+// startHold notes that a part has held an update back. The part polls as soon as the obstacle is gone.
+function startHold(part) {
+  if (!held.has(part)) held.set(part, startDelay())
+  const hold = held.get(part)
+  clearInterval(hold.check)
+  hold.check = setInterval(() => {
+    if (obstacle(part)) return updateNotice() // one obstacle may have replaced another
+    clearInterval(hold.check)
+    poll(part)
+  }, resumeCheckMs)
+}
+
+function endHold(part) {
+  clearTimeout(held.get(part)?.timer)
+  clearInterval(held.get(part)?.check)
+  held.delete(part)
+  updateNotice()
+}
+
+// startDelay returns an entry for `pending` or `held`, which becomes overdue unless its timer is cleared.
+function startDelay() {
+  const delay = { overdue: false }
+  delay.timer = setTimeout(() => {
+    delay.overdue = true
+    updateNotice()
+  }, overdueMs)
+  return delay
+}
+
+// markCurrent also marks the parts inside a part, because its response includes them.
+function markCurrent(part) {
+  for (const p of [part, ...part.querySelectorAll(liveParts)]) currentAt.set(p, Date.now())
+  endHold(part)
+}
+
+function markNewParts() {
+  for (const part of document.querySelectorAll(liveParts)) {
+    if (!currentAt.has(part)) currentAt.set(part, Date.now())
+  }
+}
+markNewParts()
+
+const overdueIn = delays => [...delays.keys()].filter(part => delays.get(part).overdue)
+
+// updateNotice keeps the notice outside main, where a swap cannot remove it.
 function updateNotice() {
-  const oldest = [...pending.values()].find(wait => wait.overdue)
-  if (!oldest) return $('#stale')?.remove()
-  if ($('#stale')) return
-  const since = oldest.since.toLocaleString('en-GB', { day: 'numeric', month: 'long', hour: '2-digit', minute: '2-digit' })
-  const text = `<b>This page is out of date.</b> <span>No update since ${since}. Retrying automatically.</span>`
-  $('main').insertAdjacentHTML('beforebegin', `<p id="stale" role="alert">${text}</p>`)
+  const failing = overdueIn(pending)
+  const holding = overdueIn(held)
+  const behind = [...failing, ...holding]
+  if (behind.length === 0) return $('#stale')?.remove()
+
+  const oldest = new Date(Math.min(...behind.map(part => currentAt.get(part))))
+  const since = oldest.toLocaleString('en-GB', { day: 'numeric', month: 'long', hour: '2-digit', minute: '2-digit' })
+  if (sessionEnded) return showNotice('failing', 'This page is out of date.', since, 'Your session has ended.')
+  if (failing.length > 0) return showNotice('failing', 'This page is out of date.', since, 'Retrying automatically.')
+  const remedy = holding.map(obstacle).find(Boolean)
+  showNotice('held', 'Updates are paused.', since, remedy ? `${remedy} to resume.` : 'Resuming…')
+}
+
+// showNotice leaves an equal notice alone, because a screen reader would announce it again.
+function showNotice(kind, headline, since, advice) {
+  const text = `<b>${headline}</b> <span class="since">No update since ${since}.</span> ${advice}`
+  if ($('#stale')?.innerHTML === text) return
+  $('#stale')?.remove()
+  $('main').insertAdjacentHTML('beforebegin', `<p id="stale" class="${kind}" role="alert">${text}</p>`)
 }
