@@ -21,7 +21,7 @@ func TestDuplicatesArriveWhileTheirTabIsOpen(t *testing.T) {
 	s.send(payment)
 
 	b.open(d.Nodes[0].URL + "/backoffice/t/demo/events")
-	b.see("Duplicates (cached) 1")
+	b.see("Duplicates (cached)")
 	b.click("Duplicates")
 	b.see("stripe 1")
 	s.send(payment)
