@@ -75,11 +75,18 @@ func (x *exchange) toLeader(ctx context.Context, leader cluster.Peer) (attemptRe
 	return x.forward(ctx, leader, f)
 }
 
-// withValidQuery returns a webhook's URL with a query that a ticket can cover. The handler has already checked its own
-// parameters. The leader verifies the provider's signature over calledURLHeader, which has the query as it was sent.
+// withValidQuery returns a webhook's URL with a query that a ticket can cover: without stray percent signs, and without the
+// provider's own parameters named ticket. The handler has already checked its own parameters. The leader verifies the
+// provider's signature over calledURLHeader, which has the query as it was sent.
 func withValidQuery(called *url.URL) *url.URL {
+	pairs := strings.Split(codec.EscapeStrayPercents(called.RawQuery), "&")
+	pairs = slices.DeleteFunc(pairs, func(pair string) bool {
+		encodedName, _, _ := strings.Cut(pair, "=")
+		name, _ := url.QueryUnescape(encodedName) // every pair is valid by now
+		return name == ticketParameter
+	})
 	valid := *called
-	valid.RawQuery = codec.EscapeStrayPercents(called.RawQuery)
+	valid.RawQuery = strings.Join(pairs, "&")
 	return &valid
 }
 
