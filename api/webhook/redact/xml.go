@@ -122,7 +122,8 @@ func (w *xmlWalker) element(start xml.StartElement, tag string, parent location,
 	ofTag := xmlField(parent, start.Name)
 	at := ofTag
 	for _, attribute := range start.Attr {
-		if name, ok := parameterName(attribute.Name, attribute.Value, depth+1); ok {
+		name, ok := parameterName(attribute.Name, attribute.Value, depth+1)
+		if ok && xmlField(ofTag, attribute.Name).rule == nothing { // a masked attribute, as in <api key="…">, is data
 			at = at.alsoNamed(name, parent)
 		}
 	}
@@ -133,6 +134,7 @@ func (w *xmlWalker) element(start xml.StartElement, tag string, parent location,
 	sourceStart := w.in.InputOffset()
 	var text []byte // the element's own text, which CDATA, comments and children can split into pieces
 	hasChildren := false
+	var namedBy xml.Name // the child that has given a sensitive name, which holds until the next child with that tag
 	for {
 		sourceEnd := w.in.InputOffset()
 		token, raw, err := w.next()
@@ -144,8 +146,12 @@ func (w *xmlWalker) element(start xml.StartElement, tag string, parent location,
 			hasChildren = true
 			var childText string
 			childText, err = w.element(token, raw, at, depth+1)
-			if name, ok := parameterName(token.Name, childText, depth+2); ok {
-				at.hidesValue = ofTag.hidesValue || parent.field(name).rule != nothing
+			if token.Name == namedBy {
+				at.hidesValue = ofTag.hidesValue
+			}
+			if name, ok := parameterName(token.Name, childText, depth+2); ok && parent.field(parseLabel(name)).rule != nothing {
+				at.hidesValue = true
+				namedBy = token.Name
 			}
 		case xml.CharData:
 			text = append(text, token...)

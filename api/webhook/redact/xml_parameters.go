@@ -15,27 +15,40 @@ import (
 // that follow it, because the other children of an element with a <name> are usually ordinary fields.
 
 // parameterName returns the name that an attribute or a child element with the given text gives to a parameter.
-func parameterName(of xml.Name, text string, depth int) (name label, ok bool) {
-	givesName := strings.EqualFold(of.Local, "name") || strings.EqualFold(of.Local, "key")
-	if !givesName || of.Space == "xmlns" {
-		return label{}, false
+func parameterName(of xml.Name, text string, depth int) (name string, ok bool) {
+	if !parseLabel(of.Local).isParameterName() || of.Space == "xmlns" {
+		return "", false
 	}
 	// A text with a sensitive part is data. It must not count as a name once that part is replaced, either, because redacting
 	// a payload again must change nothing.
 	if strings.Contains(text, Redacted) || redactText(text, depth) != text {
-		return label{}, false
+		return "", false
 	}
-	return parseLabel(text), true
+	return text, true
 }
 
 // alsoNamed returns the location of the content of an element at l, which an attribute has given a second name.
-func (l location) alsoNamed(name label, parent location) location {
-	named := parent.field(name)
-	l.alias = name
+func (l location) alsoNamed(name string, parent location) location {
+	l.alias = parseLabel(name)
+	named := parent.field(l.alias)
+	if strings.Contains(name, " ") {
+		// Such a name may be a title, as in <item name="Frying Pan">, so the children are not hidden as a whole.
+		named.rule = min(named.rule, texts)
+	}
 	l.rule = max(l.rule, named.rule)
 	l.inAddress = l.inAddress || named.inAddress
 	l.hidesValue = l.hidesValue || named.rule != nothing
 	return l
+}
+
+// isParameterName reports whether an attribute or a child with this name holds the name of a parameter.
+func (l label) isParameterName() bool {
+	switch l.joined {
+	case "name", "key", "parametername", "paramname", "fieldname", "attributename", "propertyname":
+		return true
+	default:
+		return false
+	}
 }
 
 // isParameterValue reports whether an attribute or a child with this name holds the value of a parameter.

@@ -107,6 +107,11 @@ func TestNamedXMLParameters(t *testing.T) {
 		"harmless names":   `<a><p name="city" value="Rome">Rome</p><p name="">1</p><p><name>city</name><value>Rome</value></p></a>`,
 		"neighbors":        `<a><p name="pin"/><value>1</value><p><name>pin</name></p><p><value>2</value></p></a>`,
 		"product":          `<a><item name="Smart Phone" price="12"/><item><name>Smart Phone</name><price>12</price></item></a>`,
+		"title":            `<a><item name="Frying Pan"><price>12</price></item><p name="Your PIN"><value>‹1›</value></p></a>`,
+		"longer tags":      `<a><p><ParameterName>pin</ParameterName><ParameterValue>‹1›</ParameterValue></p><p field-name="pin">‹2›</p></a>`,
+		"person":           `<customer lastName="Pan"><id>7</id></customer>`,
+		"key and caption":  `<setting><key>password</key><name>Login</name><value>‹x›</value></setting>`,
+		"masked key":       `<a><api name="card" key="‹x›"><number>‹1›</number></api><api><name>pin</name><key>‹x›</key><v>‹2›</v></api></a>`,
 		"namespace":        `<a xmlns:name="urn:secret" xmlns:key="urn:token">1</a>`,
 		"masked name":      `<a><p name="‹secret@example.com›">1</p><p name="/?secret=‹x›">2</p></a>`,
 	} {
