@@ -13,6 +13,7 @@ import (
 
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
+	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 // TestListLocks lists all that is held in parts, and refuses cursors that are not of the node that leads.
@@ -218,4 +219,49 @@ func TestListingsWaitForTheirTurn(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
+}
+
+// A burst of locks leaves more free pages than a listing may read. The next lock gets the last of them.
+func TestLapsedLockIsFoundAfterABurst(t *testing.T) {
+	testcluster.Long(t)
+	t.Parallel()
+	n := waitForLeader(t, openNode(t, Config{DataDir: t.TempDir(), BootstrapExpect: 1}))
+	tenant := newTenant(t, n)
+	idOf := func(i int) fsm.RecordID {
+		return fsm.RecordID{Tenant: tenant, Scope: "orders", Key: fmt.Sprintf("%0*d", fsm.MaxKeyBytes, i)}
+	}
+	// With such long keys, the burst fills more than 4,096 pages, which is the most that one listing reads.
+	const burst, perBatch = 60_000, 250
+	proposeBurst := func(want fsm.Outcome, command func(fsm.RecordID) fsm.Command) {
+		for first := 0; first < burst; first += perBatch {
+			calls := make([]Call, perBatch)
+			for i := range calls {
+				calls[i].Command = command(idOf(first + i))
+			}
+			waitFor(t, "a batch of the burst", func() bool {
+				results, _, err := n.Propose(t.Context(), calls...)
+				return err == nil && !slices.ContainsFunc(results, func(r fsm.Result) bool { return r.Outcome != want })
+			})
+		}
+	}
+	proposeBurst(fsm.Granted, func(id fsm.RecordID) fsm.Command { return claim(id, "a") })
+	proposeBurst(fsm.Deleted, func(id fsm.RecordID) fsm.Command { return fsm.Delete{ID: id} })
+
+	abandoned := claim(idOf(burst), "a")
+	abandoned.LeaseMs = 1_000
+	mustPropose(t, n, abandoned)
+	waitFor(t, "the end of the lease", func() bool {
+		var v fsm.View
+		assert.Must(t, n.read(func(m *fsm.Machine) { v = m.Peek(abandoned.ID, n.State.clock.nowMs()) }))
+		return v.State == fsm.StateLapsed
+	})
+
+	assert.Equal(t, "lapsed locks", n.LapsedLocks()[tenant].Count, 1)
+	preview, more, err := n.PreviewDeletion(t.Context(), fsm.DeleteRecords{Tenant: tenant, Scope: "orders"})
+	assert.Must(t, err)
+	assert.Equal(t, "locks in the preview", preview.Locks, 1)
+	assert.Equal(t, "the preview is incomplete", more, false)
+	found, _, err := n.ListLocks(t.Context(), fsm.LockQuery{Tenant: tenant, Limit: 10}, "")
+	assert.Must(t, err)
+	assert.Equal(t, "locks on the first page", len(found), 1)
 }

@@ -273,19 +273,26 @@ type LockCursor uint32
 const AllTenants TenantID = 0
 
 // Scan calls visit for the locks of a tenant in memory order, until visit returns false. It starts at the cursor `after`,
-// and reads at most maxScannedPages pages.
+// and reads at most maxScannedPages pages. Free pages do not count, because callers limit their number of scans, and the
+// pages that a past burst has left would hide the present locks.
+//
+// The order of the locks differs between nodes, so no command may depend on Scan.
 //
 // If `more` is true, the caller continues with another Scan at the cursor `next`. A lock that exists from the first Scan to
 // the last is visited exactly once, with one exception: if visit returns false for a lock, the next Scan begins with that
 // lock, and so visits it again.
 func (t *Locks) Scan(tenant TenantID, after LockCursor, visit func(*Lock) bool) (next LockCursor, more bool) {
 	x := &t.pages
-	first := max(1, lockRef(after).page())
-	for number := first; number < uint32(len(x.pages)); number++ {
-		if number-first == maxScannedPages {
+	scanned := 0
+	for number := lockRef(after).page(); number < uint32(len(x.pages)); number++ {
+		s := &x.pages[number]
+		if s.page == nil {
+			continue
+		}
+		if scanned == maxScannedPages {
 			return LockCursor(number << lockUnitBits), true
 		}
-		s := &x.pages[number]
+		scanned++
 		for slot := uint16(0); slot < s.fresh; slot++ {
 			ref := s.ref(number, slot)
 			if ref < lockRef(after) {

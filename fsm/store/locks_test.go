@@ -262,6 +262,38 @@ func TestLockPagesAreReused(t *testing.T) {
 	}
 }
 
+func TestScanCountsOnlyPagesWithLocks(t *testing.T) {
+	t.Parallel()
+	h := NewHasher(maphash.MakeSeed())
+	table := NewLocks(h)
+	locks := 0
+	for table.pageCount() <= 2*maxScannedPages {
+		table.Put(h.of(benchID(locks)), &Lock{Owner: []byte("o:a"), LeaseEndMs: NeverMs}, noon2026)
+		locks++
+	}
+	// scanAll returns how many locks it has visited, and how many scans that took.
+	scanAll := func() (visited, scans int) {
+		var at LockCursor
+		for more := true; more; scans++ {
+			at, more = table.Scan(AllTenants, at, func(*Lock) bool {
+				visited++
+				return true
+			})
+		}
+		return visited, scans
+	}
+	visited, scans := scanAll()
+	assert.Equal(t, "locks in full pages", visited, locks)
+	assert.Equal(t, "scans of full pages", scans, 3)
+
+	for i := range locks - 1 {
+		table.drop(h.of(benchID(i)))
+	}
+	visited, scans = scanAll()
+	assert.Equal(t, "locks behind free pages", visited, 1)
+	assert.Equal(t, "scans of free pages", scans, 1)
+}
+
 // TestExtendAndReap: Extend adds time to live leases only. After Reap has removed all locks, no memory is kept.
 func TestExtendAndReap(t *testing.T) {
 	t.Parallel()
