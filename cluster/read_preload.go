@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// minWarmed is how many records a log entry must look up before the method `warm` reads them in advance.
+	// minWarmed is how many records, or events, a log entry must look up before the method `warm` reads them in advance.
 	minWarmed = 4
 	// maxWarmers is how many goroutines read the records of one entry or request. A disk serves that many reads in about
 	// the time of one.
@@ -46,9 +46,15 @@ func (r readSlots) free() { <-r }
 // warm reads the rows that a log entry needs before the entry is applied, so that the node does not wait for the disk while
 // it holds the state's write lock. warm takes no slots, because applying an entry must not wait for requests.
 func (s *State) warm(m *fsm.Machine, entry []byte) {
-	if ids := m.Lookups(entry); len(ids) >= minWarmed {
-		// Start at most one goroutine for every two records. On the leader, most of these records are in memory already.
-		readAll(ids, min(cap(s.slots), len(ids)/2), m.Warm)
+	warmAll(m.Lookups(entry), cap(s.slots), m.Warm)
+	warmAll(m.EventLookups(entry), cap(s.slots), fsm.EventLookup.Warm)
+}
+
+// warmAll is like readAll, but reads nothing if there are fewer than minWarmed lookups.
+func warmAll[T any](lookups []T, most int, read func(T) error) {
+	if len(lookups) >= minWarmed {
+		// Start at most one goroutine for every two lookups. On the leader, most of their rows are in memory already.
+		readAll(lookups, min(most, len(lookups)/2), read)
 	}
 }
 

@@ -53,6 +53,15 @@ func (s *deletions) runningAt(number int64) int {
 	return slices.IndexFunc(s.running, func(x Deletion) bool { return x.Number == number })
 }
 
+// runningTenant returns the tenant of a deletion; ok is false unless that deletion is running.
+func (s *deletions) runningTenant(number int64) (tenant TenantID, ok bool) {
+	at := s.runningAt(number)
+	if at < 0 {
+		return 0, false
+	}
+	return s.running[at].Tenant, true
+}
+
 // Deletions returns the running deletions, and then the latest ended ones. Several calls may run at once.
 func (m *Machine) Deletions() []Deletion { return m.deletions.all() }
 

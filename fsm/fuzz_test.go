@@ -93,6 +93,7 @@ func checkEntry(t *testing.T, b []byte) {
 		t.Fatalf("decoded, yet not verified: %v", verified)
 	}
 	j := newJournal(t)
+	warmEntry(t, j.m, b)
 	_, results, applied := j.m.Apply(2, 1, b)
 	newer := slices.ContainsFunc(e.Commands, func(cmd Command) bool {
 		c, ok := cmd.(RaiseFeatureLevel)

@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
 	"hash/maphash"
 	"maps"
@@ -299,37 +298,6 @@ func (m *Machine) Tidy() (more bool, err error) {
 	more = m.records.Sweep(m.clockMs)
 	m.rows.Commit()
 	return m.events.queues.rows.Survey() || more, nil
-}
-
-// Lookups returns the ids of the records that will probably be read from the disk when a log entry is applied. The entry
-// need not be valid. Several calls may run at once.
-func (m *Machine) Lookups(entry []byte) (ids []RecordID) {
-	key := make([]byte, 0, 128)
-	frames := entry[min(entryPrefixBytes, len(entry)):]
-	for len(frames) >= commandHeaderBytes {
-		size := commandHeaderBytes + int64(binary.LittleEndian.Uint32(frames[2:])) + commandCRCBytes
-		if size > int64(len(frames)) {
-			break
-		}
-		if t := CommandType(frames[0]); t == TypeClaim || t == TypeComplete {
-			d := payloadOf(frames[:size])
-			id := d.recordID()
-			key = store.AppendKey(key[:0], id.tenant, id.scope, id.key)
-			if d.err == nil && m.records.MayHave(m.hasher.Key(key)) {
-				ids = append(ids, id.id())
-			}
-		}
-		frames = frames[size:]
-	}
-	return ids
-}
-
-// Warm reads a record, so that it is in the disk's cache when a command needs it. Several calls may run at once.
-func (m *Machine) Warm(id RecordID) (err error) {
-	defer store.Catch(&err)
-	key := m.hasher.Key(appendStoreKey(make([]byte, 0, 128), id))
-	m.records.Peek(key, m.clockMs, new(Record))
-	return nil
 }
 
 // FirstRow returns the key of the first row that the store reads when it looks up a record, or nil if the lookup reads no

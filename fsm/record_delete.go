@@ -61,10 +61,11 @@ func (m *Machine) delete(d decoder, r *Result) {
 
 	key := m.storeKey(id)
 	r.Outcome = Deleted
+	// Peek and Purge read only the beginning of a large result, which is the part that Warm has cached.
 	var rec Record
-	if m.records.Get(key, m.clockMs, &rec) {
+	if m.records.Peek(key, m.clockMs, &rec) {
 		m.countStored(id.tenant, &rec, len(id.scope)+len(id.key), -1)
-		m.records.Remove(key)
+		m.records.Purge(key)
 		m.erased = m.index // Deleting a saved result is an erasure in every scope.
 		r.Existed = true
 	} else if held, ok := m.held(key); ok {

@@ -85,6 +85,18 @@ func (r *Rows) peek(key []byte, n int) (value []byte, ok bool) {
 	return r.Get(key)
 }
 
+// Warm reads the rows that Peek or Purge would read for a key, so that they are in the disk's cache. Like Purge, it does not
+// ask the filter, and also reads an expired record whose bucket still exists.
+func (s *Records) Warm(key Key) {
+	b, ok := s.rows.Get(keyRow(key.bytes))
+	if !ok {
+		return
+	}
+	if p := decodeLocation(b); p.bucketEndMs > s.droppedMs {
+		s.rows.peek(p.recordRow(), peekBytes)
+	}
+}
+
 // Preread warms the disk's cache with the rows that Peek needs for one record. keyRow is the key of the small row that
 // points to the record's content. Preread returns the size of the content that Peek would omit. It returns no data from the
 // rows, so it does not matter if they are outdated or missing.
