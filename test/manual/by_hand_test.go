@@ -94,6 +94,7 @@ func TestMachinesByHandMajorityLost(t *testing.T) {
 
 	c.page.follow(recoverMajority)
 	c.releaseDeliveries("majority-lost.md")
+	c.wantSpared("node1", c.blockWith(rejoinNode, "replaced."))
 	c.prepare("node3")
 	c.page.followOn([]string{"node2", "node3"}, rejoinNode, startAgain)
 	c.page.follow(checkVoters)
@@ -107,11 +108,7 @@ func TestMachinesByHandAllNodesLost(t *testing.T) {
 	c := newRepairableCluster(t)
 	c.await("syllecta snapshot save backup.snapshot")
 
-	// The block that starts an empty cluster must spare a node that has its data.
-	const showNode = "pgrep -x syllecta; cat ~/data/disk-id"
-	before := c.site.sh("node1", showNode)
-	c.site.refuses("node1", c.blockWith(restoreAllNodes, "--bootstrap-expect").commands)
-	assert.Equal(t, "the process and the data of a healthy node", c.site.sh("node1", showNode), before)
+	c.wantSpared("node1", c.blockWith(restoreAllNodes, "--bootstrap-expect"))
 
 	c.loseMachines("node2", "node3")
 	c.crash("node1")
@@ -270,6 +267,15 @@ func (c *clusterByHand) saveResult(key string) {
 	c.site.t.Helper()
 	c.await(fmt.Sprintf(`echo '"paid"' | syllecta record complete orders %s --tenant shop --body-file - --if-state absent ||
 		syllecta record show orders %[1]s --tenant shop | grep paid`, key))
+}
+
+// wantSpared pastes a block on a healthy node by mistake. The block must change nothing, and say so.
+func (c *clusterByHand) wantSpared(machine string, b pageBlock) {
+	c.site.t.Helper()
+	const showNode = "pgrep -x syllecta; cat ~/data/disk-id ~/syllecta.toml"
+	before := c.site.sh(machine, showNode)
+	assert.Contains(c.site.t, "the output of the block", c.site.sh(machine, b.commands), "Nothing was changed")
+	assert.Equal(c.site.t, "the process, data and settings of a healthy node", c.site.sh(machine, showNode), before)
 }
 
 // wantWorking checks that three voters are healthy, that the first API key reads the first result, that a new result can be saved,
