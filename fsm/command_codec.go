@@ -319,6 +319,8 @@ type decoder struct {
 	err error
 	// version is the format version of the command or section that is being read.
 	version uint16
+	// borrows makes the method `kept` alias the input. It is for a caller that drops the decoded value before the input.
+	borrows bool
 }
 
 func (d *decoder) fail(what string) {
@@ -441,5 +443,9 @@ func (d *decoder) small(lo, end byte, what string) byte {
 
 // kept is like bytes, but returns a copy, which stays valid when the input is reused. It returns nil for an empty string.
 func (d *decoder) kept(lo, hi int, what string) []byte {
-	return append([]byte(nil), d.bytes(lo, hi, what)...)
+	b := d.bytes(lo, hi, what)
+	if d.borrows && len(b) > 0 {
+		return b
+	}
+	return append([]byte(nil), b...)
 }

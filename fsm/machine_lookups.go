@@ -146,7 +146,11 @@ func (m *Machine) warmEvent(tenant TenantID, seq uint64, warmRest func(*Event)) 
 	}
 }
 
-func (m *Machine) warmPayload(e *Event) { readPayload(m.rows, e) }
+func (m *Machine) warmPayload(e *Event) {
+	if e.unreadBytes > 0 {
+		m.rows.Warm(payloadKey(e))
+	}
+}
 
 func (m *Machine) warmDedupeRecord(e *Event) { m.View(dedupeID(e.Tenant, e.Source, e.ProviderID)) }
 
@@ -189,10 +193,16 @@ func uncheckedFrames(entry []byte) iter.Seq[[]byte] {
 }
 
 // bareCommand decodes a command, and removes an [Audited] around it. It returns nil if the command is invalid, which Apply
-// then reports.
+// then reports. The command aliases the frame, so that no payload is copied.
 func bareCommand(frame []byte) Command {
-	cmd, err := decodeFrame(frame)
+	row, err := rowOf(frame)
 	if err != nil {
+		return nil
+	}
+	d := payloadOf(frame)
+	d.borrows = true
+	cmd := row.decode(&d)
+	if d.finish() != nil {
 		return nil
 	}
 	return Bare(cmd)

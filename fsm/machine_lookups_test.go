@@ -3,8 +3,10 @@ package fsm
 import (
 	"bytes"
 	"errors"
+	"math"
 	"testing"
 
+	"github.com/syllecta/syllecta/fsm/store"
 	"github.com/syllecta/syllecta/internal/assert"
 )
 
@@ -75,6 +77,76 @@ func TestNewKeysAndWebhooksNeedNoLookups(t *testing.T) {
 	entry := encodeEntry(noon2026, claimBy("a", tok(1)), savedAs("k", tok(1)), Delete{ID: recordID("other")}, anEvent("e"))
 	assert.Equal(t, "records", len(j.m.Lookups(entry)), 0)
 	assert.Equal(t, "events", len(j.m.EventLookups(entry)), 0)
+}
+
+func TestLookupsCopyNoPayloadOfAnEntry(t *testing.T) {
+	j := connectedJournal(t, Plan{})
+	j.apply(0, anEvent("known"))
+	for name, command := range map[string]func(payload []byte) Command{
+		"new webhook": func(payload []byte) Command {
+			c := anEvent("new")
+			c.Payload = payload
+			return c
+		},
+		"duplicate": func(payload []byte) Command {
+			c := repetition("known")
+			c.Payload = payload
+			return c
+		},
+		"report": func(payload []byte) Command {
+			c := report(j, 1, DeliverySucceeded)
+			c.Payload = payload
+			return c
+		},
+	} {
+		allocations := func(payload []byte) float64 {
+			entry := encodeEntry(noon2026, command(payload))
+			return testing.AllocsPerRun(100, func() { j.m.EventLookups(entry) })
+		}
+		assert.Equal(t, "allocations for a "+name, allocations(make([]byte, MaxEventPayloadBytes)), allocations(nil))
+	}
+}
+
+// payloadCounter is a disk that counts its reads of payloads, and the bytes that they return.
+type payloadCounter struct {
+	*testDisk
+	reads, bytes int
+}
+
+func (d *payloadCounter) Get(key []byte) ([]byte, bool) { return d.Peek(key, math.MaxInt) }
+
+func (d *payloadCounter) Peek(key []byte, n int) ([]byte, bool) {
+	value, ok := d.testDisk.Get(key)
+	value = value[:min(n, len(value))]
+	if key[0] == store.KindPayload {
+		d.reads++
+		d.bytes += len(value)
+	}
+	return value, ok
+}
+
+// countingJournal returns a journal with one source, whose rows are on a payloadCounter.
+func countingJournal(t *testing.T) (*journal, *payloadCounter) {
+	t.Helper()
+	j := connectedJournal(t, Plan{})
+	j.apply(0, toLevel7)
+	d := &payloadCounter{testDisk: newTestDisk()}
+	config := onDisk(d.testDisk)
+	config.Disk = d
+	j.m = assert.MustGet(Restore(config, readerOf(t, written(t, j.m.Snapshot()))))
+	return j, d
+}
+
+func TestLookupsCopyNoStoredPayload(t *testing.T) {
+	t.Parallel()
+	j, d := countingJournal(t)
+	j.apply(0, anEvent("e"))
+	for name, cmd := range map[string]Command{"report": report(j, 1, DeliverySucceeded), "duplicate": repetition("e")} {
+		d.reads, d.bytes = 0, 0
+		warmEntry(t, j.m, encodeEntry(noon2026, cmd))
+		assert.Equal(t, "reads for a "+name, d.reads, 1)
+		assert.Equal(t, "copied bytes for a "+name, d.bytes, 0)
+	}
 }
 
 func TestEventLookupReturnsAFailedRead(t *testing.T) {

@@ -85,6 +85,9 @@ func (r *Rows) peek(key []byte, n int) (value []byte, ok bool) {
 	return r.Get(key)
 }
 
+// Warm reads a row, so that it is in the disk's cache. Unlike Get, it does not copy a large value.
+func (r *Rows) Warm(key []byte) { r.peek(key, 0) }
+
 // Warm reads the rows that Peek or Purge would read for a key, so that they are in the disk's cache. Like Purge, it does not
 // ask the filter, and also reads an expired record whose bucket still exists.
 func (s *Records) Warm(key Key) {
