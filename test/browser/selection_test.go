@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"testing"
 
+	"github.com/chromedp/cdproto/network"
 	"github.com/chromedp/chromedp"
 
 	"github.com/syllecta/syllecta/api/types"
@@ -99,4 +100,17 @@ func TestSelectionSurvivesInLists(t *testing.T) {
 	s.send(stripeEvent("invoice.paid", "in_", knownCustomer))
 	update("1 new event")
 	assert.Equal(t, "the selection of an event's ID", b.selection(), id)
+}
+
+// The sign-in dialog opens by itself, and its field takes the caret. An earlier selection must not take that back.
+func TestSelectionLeavesTheCaretInADialog(t *testing.T) {
+	t.Parallel()
+	d := startDev(t)
+	b := openHeld(t, remote(d.Nodes[0].URL)+"/backoffice/t/demo", d.adminToken)
+	b.selectText("main h1", "Overview")
+
+	assert.MustGet(chromedp.Call(b.ctx, network.ClearBrowserCookies, struct{}{}))
+	b.see("You were signed out")
+	b.do("typing", chromedp.KeyEvent("abc"))
+	assert.Equal(t, "the field", assert.MustGet(evaluate[string](b, `$('#signed-out [name=key]').value`)), "abc")
 }

@@ -4,6 +4,8 @@
 addEventListener('htmx:before:swap', e => { e.detail.ctx.selected = describeSelection() })
 addEventListener('htmx:after:swap', e => {
   const selected = e.detail.ctx?.selected
+  // A swap may have given a field the caret, as in a new dialog. A selection elsewhere would keep the keys from reaching it.
+  if (document.activeElement.matches('input, textarea')) return
   if (selected && selectedRange()?.toString() !== selected.text) selectAgain(selected)
 })
 
