@@ -81,6 +81,28 @@ func TestUnchangedPageHoldsNothingBack(t *testing.T) {
 	assert.Lacks(t, "the page", b.text(), updatesPaused)
 }
 
+// A visitor may begin to type before the first poll, which has no ETag, and so gets the content even if that is unchanged.
+func TestFirstPollHoldsNothingBack(t *testing.T) {
+	t.Parallel()
+	d := startDev(t)
+	proxy := startFaultyProxy(t, d.Nodes[0].URL)
+	b := openHeld(t, proxy.url+"/backoffice/t/demo/records", d.adminToken)
+
+	for _, c := range []struct{ page, field string }{{"records", "prefix"}, {"events", "type"}} {
+		proxy.disturb("main", ownPage(http.StatusBadGateway)) // no poll succeeds before the field has the focus
+		b.open(proxy.url + "/backoffice/t/demo/" + c.page)
+		b.fill(c.field, "order")
+		b.pollNow("main")
+		b.await(`pending.size === 1`)
+
+		proxy.disturb("main", nil)
+		b.pollNow("main")
+		b.await(`pending.size === 0`)
+		b.await(`waits.forEach(run => run()), true`)
+		assert.Lacks(t, c.page+": the page", b.text(), updatesPaused)
+	}
+}
+
 // The focus in a field keeps the sign-in dialog from opening.
 func TestNoticeSaysThatTheSessionHasEnded(t *testing.T) {
 	t.Parallel()

@@ -42,6 +42,13 @@ function isOurContent({ response, text }) {
   return isHTML && (isUpdate || response.headers.has('Syllecta-Request-Id'))
 }
 
+// isShown reports whether the page has the content of a response already. A part has no ETag to tell that before its first update.
+function isShown(text) {
+  const markup = element => element?.innerHTML.replaceAll(' data-htmx-powered="true"', '')
+  const { children } = new DOMParser().parseFromString(text, 'text/html').body
+  return [...children].every(element => markup(element) === markup(document.getElementById(element.id)))
+}
+
 // A part has one poll in flight at most, and htmx gives it up after a minute.
 addEventListener('htmx:before:request', e => {
   const { ctx } = e.detail
@@ -81,7 +88,8 @@ addEventListener('htmx:after:request', e => {
   // Anything else, such as a proxy's error page, would replace the part and so end its polls.
   if (!isOurContent(ctx)) return e.preventDefault()
   if (obstacle(part)) {
-    startHold(part)
+    if (status === 200 && isShown(ctx.text)) markCurrent(part)
+    else startHold(part)
     if (status === 200) endWait(part)
     return e.preventDefault()
   }
