@@ -31,7 +31,9 @@ var lineEnds = strings.NewReplacer("\r\n", "\n", "\r", "\n")
 func payloadLines(payload json.RawMessage) (lines []jsonLine, cut bool) {
 	var text string
 	isString := bytes.HasPrefix(payload, []byte(`"`)) && json.Unmarshal(payload, &text) == nil
-	if !isString || strings.ContainsFunc(text, isBinary) {
+	// If the text is JSON, the body itself was a JSON string. Without its quotes, it would pass for a value that was not sent.
+	isText := isString && !json.Valid([]byte(text)) && !strings.ContainsFunc(text, isBinary)
+	if !isText {
 		return linesOf(payload)
 	}
 	text, cut = shownStart(lineEnds.Replace(text))

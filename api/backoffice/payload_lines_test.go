@@ -25,6 +25,7 @@ func TestTextPayloadLines(t *testing.T) {
 		"none":             {nil, "", false},
 		"most bytes":       {quoted(strings.Repeat("a", maxShownPayload)), strings.Repeat("a", maxShownPayload), false},
 		"cut in character": {quoted("a\nb" + strings.Repeat("ä", maxShownPayload)), "a|b" + strings.Repeat("ä", maxShownPayload/2-2), true},
+		"JSON in a string": {quoted(`{"a":1}`), `"{\"a\":1}"`, false},
 		"most lines":       {quoted(strings.Repeat("\n", maxShownLines)), strings.Repeat("|", maxShownLines-1), false},
 		"too many lines":   {quoted(strings.Repeat("\r", maxShownLines+1)), strings.Repeat("|", maxShownLines-1), true},
 	} {

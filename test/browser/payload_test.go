@@ -9,7 +9,8 @@ import (
 	"github.com/syllecta/syllecta/internal/assert"
 )
 
-const xmlBody = `<?xml version="1.0" encoding="UTF-8"?>
+const xmlBody = `
+<?xml version="1.0" encoding="UTF-8"?>
 <notification>
   <kind type="string">subscription_charged_successfully</kind>
 
@@ -41,5 +42,6 @@ func TestXMLPayloadIsText(t *testing.T) {
 	b.await(`getSelection().selectAllChildren($('pre.json')), true`)
 	b.edit("copy")
 	assert.Equal(t, "the copied payload", strings.TrimSpace(b.paste()), strings.TrimSpace(xmlBody))
+	assert.Equal(t, "its text, with the empty first line", assert.MustGet(evaluate[string](b, `$('pre.json').textContent`)), xmlBody)
 	assert.Equal(t, "its elements", assert.MustGet(evaluate[int](b, `$('pre.json').childElementCount`)), 0)
 }
