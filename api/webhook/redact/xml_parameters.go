@@ -2,6 +2,7 @@ package redact
 
 import (
 	"encoding/xml"
+	"slices"
 	"strings"
 )
 
@@ -11,8 +12,9 @@ import (
 //	<entry key="password" value="…"/>
 //	<member><name>password</name><value>…</value></member>
 //
-// A name in an attribute applies to the value attribute and to the whole content. A name in a child applies only to the values
-// that follow it, because the other children of an element with a <name> are usually ordinary fields.
+// A name in an attribute applies to the value attribute and to the whole content, unless it may be a title. A name in a
+// child applies only to the values that follow it, because the other children of an element with a <name> are usually
+// ordinary fields.
 
 // parameterName returns the name that an attribute or a child element with the given text gives to a parameter.
 func parameterName(of xml.Name, text string, depth int) (name string, ok bool) {
@@ -31,14 +33,20 @@ func parameterName(of xml.Name, text string, depth int) (name string, ok bool) {
 func (l location) alsoNamed(name string, parent location) location {
 	l.alias = parseLabel(name)
 	named := parent.field(l.alias)
-	if strings.Contains(name, " ") {
-		// Such a name may be a title, as in <item name="Frying Pan">, so the children are not hidden as a whole.
+	if mayBeTitle(name, l.alias) {
 		named.rule = min(named.rule, texts)
 	}
 	l.rule = max(l.rule, named.rule)
 	l.inAddress = l.inAddress || named.inAddress
 	l.hidesValue = l.hidesValue || named.rule != nothing
 	return l
+}
+
+// mayBeTitle reports whether a name may be sensitive by accident, as in <item name="Frying Pan">. The children of such an element
+// are not hidden as a whole. A name such as "Admin Password" leaves no doubt.
+func mayBeTitle(name string, parsed label) bool {
+	endsWith := func(part string) bool { return strings.HasSuffix(withoutDigits(parsed.joined), part) }
+	return strings.Contains(name, " ") && !slices.ContainsFunc(sensitiveParts, endsWith)
 }
 
 // isParameterName reports whether an attribute or a child with this name holds the name of a parameter.

@@ -108,6 +108,7 @@ func TestNamedXMLParameters(t *testing.T) {
 		"neighbors":        `<a><p name="pin"/><value>1</value><p><name>pin</name></p><p><value>2</value></p></a>`,
 		"product":          `<a><item name="Smart Phone" price="12"/><item><name>Smart Phone</name><price>12</price></item></a>`,
 		"title":            `<a><item name="Frying Pan"><price>12</price></item><p name="Your PIN"><value>‹1›</value></p></a>`,
+		"secret's title":   `<a><p name="Admin Password"><item>‹x›</item></p><p name="Secret Garden"><price>12</price></p></a>`,
 		"longer tags":      `<a><p><ParameterName>pin</ParameterName><ParameterValue>‹1›</ParameterValue></p><p field-name="pin">‹2›</p></a>`,
 		"person":           `<customer lastName="Pan"><id>7</id></customer>`,
 		"key and caption":  `<setting><key>password</key><name>Login</name><value>‹x›</value></setting>`,
