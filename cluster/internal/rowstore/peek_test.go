@@ -31,3 +31,17 @@ func TestPeekNeverPassesForTheWholeRow(t *testing.T) {
 		}
 	}
 }
+
+// TestWarmingALargeRowCachesNothing covers Peek with a length of 0, which only loads Pebble's block. A cached empty beginning
+// would keep the next call from loading that block again.
+func TestWarmingALargeRowCachesNothing(t *testing.T) {
+	t.Parallel()
+	d, key := open(t, vfs.NewMem(), "rows"), row(store.KindRecord, 1)
+	d.Commit([]store.Write{{Key: key, Value: make([]byte, WholeRowBytes+1)}}, nil)
+	if _, ok := d.Peek(key, 0); !ok {
+		t.Fatal("Peek did not find the row")
+	}
+	if _, _, known := d.PeekRecent(key, 0); known {
+		t.Error("the next Peek would not ask Pebble")
+	}
+}

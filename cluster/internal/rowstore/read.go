@@ -42,7 +42,10 @@ func (d *DB) Peek(key []byte, n int) (value []byte, ok bool) {
 		}
 		row.value = bytes.Clone(value)
 	})
-	d.recent.add(key, row, version)
+	// An empty beginning serves no reader, and would keep a later call from loading Pebble's block again.
+	if !row.partial || n > 0 {
+		d.recent.add(key, row, version)
+	}
 	return row.value, row.ok
 }
 
