@@ -46,7 +46,7 @@ function isOurContent({ response, text }) {
 function isShown(text) {
   const markup = element => element?.innerHTML.replaceAll(' data-htmx-powered="true"', '')
   const { children } = new DOMParser().parseFromString(text, 'text/html').body
-  return [...children].every(element => markup(element) === markup(document.getElementById(element.id)))
+  return children.length > 0 && [...children].every(element => markup(element) === markup(document.getElementById(element.id)))
 }
 
 // A part has one poll in flight at most, and htmx gives it up after a minute.
