@@ -159,7 +159,7 @@ func TestMachinesFileOfARelease(t *testing.T) {
 	s.refuses(operator, "echo 'max_feature_level = 7' >> cluster.toml; "+upWithPackage+threeLogins, "run the command without host arguments")
 	s.sh(operator, upWithPackage+" 2>&1 | tee out; ! grep -E 'hunter2|raises' out")
 	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
-	s.sh("node1", `syllecta version | grep -F 0.16.0; syllecta cluster status --json | grep '"version":"0.16.0","featureLevel":7,"role"'`)
+	s.sh("node1", `syllecta version | grep -F 0.17.0; syllecta cluster status --json | grep '"version":"0.17.0","featureLevel":7,"role"'`)
 	s.sh(operator, upWithFile+" --package "+old)
 	s.onEach(threeMachines, "syllecta version | grep -F 0.7.0")
 
@@ -191,14 +191,14 @@ func TestMachinesFileOfTheLastRelease(t *testing.T) {
 
 	s.contains(s.sh(operator, upWithFile), "Nothing was changed")
 	s.contains(s.sh(operator, upWithPackage), "3 of 3 voters healthy")
-	wantVersion("0.16.0")
+	wantVersion("0.17.0")
 
 	s.contains(s.sh(operator, upWithFile+" --package "+old), "3 of 3 voters healthy")
 	wantVersion(last.Version())
 	s.contains(s.sh(operator, oldUp), "Nothing was changed") // the release still understands the file and the directory
 
 	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithPackage), "3 of 3 voters healthy")
-	wantVersion("0.16.0")
+	wantVersion("0.17.0")
 	s.await("node1", fmt.Sprintf(`syllecta cluster status --json | grep '"featureLevel":%d,"role"'`, fsm.FeatureLevel))
 	stop()
 }

@@ -47,6 +47,7 @@ var releaseTable = []releaseRow{
 	{"0.13.0", "93e1847470d10d84f0f3cc3d2ca315173c1028fa", 11},
 	{"0.14.0", "0bd92eb93f42fd2bf8e6d9eef8cc5e76f4518799", 11},
 	{"0.15.0", "d961cd3a028de8da139a9926d21061debba351cc", 11},
+	{"0.16.0", "19b68f979525c6a9add65f1e2c3d072c720d4a52", 11},
 }
 
 // ReleasesFrom returns the release with this version and all later ones, oldest first. It panics if the version is unknown.
