@@ -122,7 +122,7 @@ func TestEventActions(t *testing.T) {
 	done(b.Send("POST", s2+"/ignore?next="+url.QueryEscape(list+"?status=queued"), nil), list+"?status=queued")
 	b.Want(b.Send("GET", s2, nil), 200, "it will not be delivered", "Payload expires", "Allow resend")
 	b.Want(b.Send("GET", s2+"/forget", nil), 200, "Allow the next resend?")
-	b.Want(b.Send("POST", s2+"/forget", nil), 409, "needs feature level 6")
+	b.Want(b.Send("POST", s2+"/forget", nil), 303)
 	if w := b.Send("POST", s2+"/replay", nil, "Sec-Fetch-Site: cross-site"); w.Code != http.StatusForbidden {
 		t.Errorf("another site's form has the response %d", w.Code)
 	}

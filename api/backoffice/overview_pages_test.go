@@ -31,9 +31,8 @@ func TestOverviewPeriods(t *testing.T) {
 		}
 	}
 	use(-1, 9, 1, 1)
-	want("?period=24h", 7, "2 duplicates stopped in the last 7 days.") // hours need level 5
+	want("?period=24h", 24, "2 duplicates stopped in the last 24 hours.")
 
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	use(31, 9, 1, 2)
 	use(31, 11, 10, 20)
 	want("", 24, "33 duplicates stopped in the last 24 hours.", `<td>09:00</td><td class="num">0</td><td class="num">3</td>`, "?period=30d")
@@ -58,9 +57,9 @@ func TestOverviewReportsRejections(t *testing.T) {
 		want  string
 	}{
 		{fsm.MeterClaims, 5, "Make retries safe with two API calls."},
-		{fsm.MeterRejected, 1, "1 claim or event rejected in the last 7 days."},
-		{fsm.MeterRejected, 54, "55 claims or events rejected in the last 7 days."},
-		{fsm.MeterReplays, 2, "55 claims or events rejected and 2 duplicates stopped in the last 7 days."},
+		{fsm.MeterRejected, 1, "1 claim or event rejected in the last 24 hours."},
+		{fsm.MeterRejected, 54, "55 claims or events rejected in the last 24 hours."},
+		{fsm.MeterReplays, 2, "55 claims or events rejected and 2 duplicates stopped in the last 24 hours."},
 	} {
 		n.Apply(fsm.RecordUsage{Counts: []fsm.TenantCount{{Tenant: 1, Meter: step.meter, Count: step.count}}})
 		b.Want(b.Send("GET", "/backoffice/t/demo", nil), 200, step.want)

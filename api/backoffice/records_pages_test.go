@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestRecordsPage(t *testing.T) {
@@ -51,13 +52,8 @@ func TestRecordsPage(t *testing.T) {
 			}
 		}
 		b.Want(b.Send("GET", one, nil), 200, "Not found</span>")
-		want := before
-		if secret == fakenode.AdminToken {
-			want += 3
-		}
-		if _, total := n.AuditLog(0, 1); total != want {
-			t.Errorf("%d changes are audited, want %d", total-before, want-before)
-		}
+		_, after := n.AuditLog(0, 1)
+		assert.Equal(t, "audited changes", after-before, 3)
 	}
 }
 

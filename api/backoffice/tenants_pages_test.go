@@ -100,8 +100,6 @@ func TestPlanPages(t *testing.T) {
 		"maxBodyBytes=5&maxBodyBytesUnit=KiB&maxStoredBytes=6001&maxStoredBytesUnit=bytes&maxEvents=9&maxEventBytes=2&maxEventBytesUnit=GiB&eventRetentionDays=8&payloadRetentionDays=7")
 	want := fsm.Plan{Name: "gold", MonthlyClaims: 1000, RequestsPerSecond: 2, MonthlyEvents: 3, HoldEvents: true, MaxTTLMs: 4 * 3_600_000,
 		MaxBodyBytes: 5 << 10, MaxStoredBytes: 6001, MaxEvents: 9, MaxEventBytes: 2 << 30, EventRetentionMs: 8 * 86_400_000, PayloadRetentionMs: 7 * 86_400_000}
-	b.Want(b.Send("POST", create, form), 409, "upgrade all nodes first")
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	b.Want(b.Send("POST", create, form), 303)
 	b.Want(b.Send("POST", create, url.Values{"name": {"gold"}}), 400, "A plan named gold already exists.")
 	for typed, says := range map[string]string{"1,5": "whole number", "-1": "whole number", "9223372036854775807": "too large", "2000": "1048576"} {

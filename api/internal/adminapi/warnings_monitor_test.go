@@ -84,7 +84,7 @@ func TestDisabledDestinations(t *testing.T) {
 	changeSource(n, "stripe", "default", func(s *fsm.Source) { s.DisabledReason = "the destination answered 410 Gone" })
 	wantExported(t, n.Server, exportedLate, exportedFailing)
 	apitest.WantWarnings(t, n.Server, "/v1/warnings", apitest.AsTenant(n.AddKey("key_w", fsm.ScopeWebhooksRead, 0)),
-		"error source_failing: stripe/default was disabled, because the destination answered 410 Gone")
+		"error source_failing: stripe/default was disabled, because the destination answered 410 Gone", warnedUnmatched)
 }
 
 func TestNewLeaderKeepsWarningOfFailingDestination(t *testing.T) {

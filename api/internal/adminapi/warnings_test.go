@@ -30,36 +30,38 @@ func newTroubledNode(t *testing.T) *apitest.EventNode {
 		}
 		return delivery.DestinationState{Breaker: "closed", FailingSinceMs: since, LastFailure: fsm.Attempt{StartedAtMs: since, StatusCode: 503}}
 	}
-	apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, warnedFailed, warnedHeld, warnedPlan) // the others take time
+	// The other warnings take time.
+	apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, warnedFailed, warnedHeld, warnedUnmatched, warnedPlan)
 	n.Advance(14 * time.Minute)
 	return n
 }
 
 const (
-	warnedSource = "error source_failing: stripe/default has delivered nothing for 14 min: the destination responded with status 503"
-	warnedFailed = "error events_failed: 1 event could not be delivered at github/ci: the destination responded with status 500"
-	warnedLate   = "warning deliveries_late: stripe/default is 14 min behind on deliveries"
-	warnedHeld   = "warning events_held: 1 event is on hold"
-	warnedLapsed = "warning locks_lapsed: 3 locks lapsed without a result"
-	warnedPlan   = "warning plan_nearly_used: 80 % of this month’s claims are used"
+	warnedSource    = "error source_failing: stripe/default has delivered nothing for 14 min: the destination responded with status 503"
+	warnedFailed    = "error events_failed: 1 event could not be delivered at github/ci: the destination responded with status 500"
+	warnedLate      = "warning deliveries_late: stripe/default is 14 min behind on deliveries"
+	warnedHeld      = "warning events_held: 1 event is on hold"
+	warnedUnmatched = "warning source_unmatched: shopify/default has no destination URL, and has 1 event awaiting replay"
+	warnedLapsed    = "warning locks_lapsed: 3 locks lapsed without a result"
+	warnedPlan      = "warning plan_nearly_used: 80 % of this month’s claims are used"
 )
 
 func TestWarningsOfTenants(t *testing.T) {
 	t.Parallel()
 	n := newTroubledNode(t)
 	for scopes, want := range map[fsm.Scopes][]string{
-		0:                      {warnedSource, warnedFailed, warnedHeld, warnedLapsed, warnedPlan},
+		0:                      {warnedSource, warnedFailed, warnedHeld, warnedUnmatched, warnedLapsed, warnedPlan},
 		fsm.ScopeRecordsWrite:  nil,
 		fsm.ScopeRecordsRead:   {warnedLapsed},
 		fsm.ScopeEventsRead:    {warnedFailed, warnedHeld},
-		fsm.ScopeWebhooksWrite: {warnedSource},
+		fsm.ScopeWebhooksWrite: {warnedSource, warnedUnmatched},
 		fsm.ScopeUsageRead:     {warnedPlan},
 	} {
 		apitest.WantWarnings(t, n.Server, "/v1/warnings", apitest.AsTenant(n.AddKey(fmt.Sprintf("key_s%d", scopes), scopes, 0)), want...)
 	}
 	apitest.WantWarnings(t, n.Server, "/v1/admin/tenants/other/warnings", apitest.AsAdmin, warnedLate)
 	apitest.WantWarnings(t, n.Server, "/v1/admin/warnings?nodesOnly=true", apitest.AsAdmin)
-	all := apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, warnedSource, warnedFailed, warnedLate, warnedHeld, warnedLapsed, warnedPlan)
+	all := apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, warnedSource, warnedFailed, warnedLate, warnedHeld, warnedUnmatched, warnedLapsed, warnedPlan)
 	late := all.Warnings[2]
 	assert.Equal(t, "Tenant", late.Tenant, "other")
 	assert.Equal(t, "Count", late.Count, 1)
@@ -68,7 +70,7 @@ func TestWarningsOfTenants(t *testing.T) {
 	apitest.Call(t, n.Server, "POST", "/v1/events/"+n.Events["g1"].ID.String()+"/ignore", "", apitest.AsTenant(n.Key))
 	apitest.Call(t, n.Server, "POST", "/v1/record", `{"scope":"s","key":"new"}`, apitest.AsTenant(n.Key))
 	apitest.WantWarnings(t, n.Server, "/v1/warnings", apitest.AsTenant(n.Key), warnedSource, "error plan_nearly_used: 100 % of this month’s claims are used",
-		warnedHeld, warnedLapsed)
+		warnedHeld, warnedUnmatched, warnedLapsed)
 }
 
 func TestWarningsWithoutALeader(t *testing.T) {
@@ -77,7 +79,7 @@ func TestWarningsWithoutALeader(t *testing.T) {
 	n.Server.Attach(apitest.ThreeNodes{Node: n.Node, Down: "n3"})
 	n.Follow(nil)
 	list := apitest.WantWarnings(t, n.Server, "/v1/admin/warnings", apitest.AsAdmin, "error no_leader: The cluster has had no leader for 0 s: nothing can be written",
-		"error node_down: n3 has been down for 4 min", warnedFailed, warnedHeld, warnedLapsed, warnedPlan)
+		"error node_down: n3 has been down for 4 min", warnedFailed, warnedHeld, warnedUnmatched, warnedLapsed, warnedPlan)
 	if slices.Contains(list.Passed, "source_failing") || !slices.Contains(list.Passed, "clock_off") {
 		t.Errorf("passed %q", list.Passed)
 	}
@@ -102,7 +104,7 @@ func TestWarningsOnPages(t *testing.T) {
 		"<b>3 locks</b> lapsed", "oldest 13 min", "<b>80 %</b>", `Records <span class="count" title="3 need attention">3 lapsed<`)
 	// A tenant sees no nodes, and no warning twice.
 	assert.Lacks(t, "the tenant's overview", w.Body.String(), "<b>n3", "nodes healthy", `class="strip"`)
-	b.Want(b.Send("GET", overview+"/records", nil, "Syllecta-Poll: main"), 200, `class="strip"`, "has delivered nothing", "3 more need attention")
+	b.Want(b.Send("GET", overview+"/records", nil, "Syllecta-Poll: main"), 200, `class="strip"`, "has delivered nothing", "4 more need attention")
 	admin := apitest.SignedIn(t, n.Server, fakenode.AdminToken)
 	admin.Want(admin.Send("GET", overview+"/events", nil), 200, `class="strip" href="/backoffice/cluster"`, "<b>n3</b> has been down", "2 of 3 nodes healthy")
 }

@@ -41,7 +41,7 @@ func TestSourceTellsHowItsDeliveriesGo(t *testing.T) {
 			for _, path := range []string{c.under + "/sources", c.under + "/sources/" + s.PublicID} {
 				for _, h := range []*apitest.Server{p.LeaderAPI, p.FollowerAPI} {
 					w := apitest.Call(t, h, "GET", path, "", c.credentials)
-					if body := w.Body.String(); w.Code != 200 || !strings.Contains(body, `,"delivery":`+want+`}`) {
+					if body := w.Body.String(); w.Code != 200 || !strings.Contains(body, `,"delivery":`+want+`,"room":`) {
 						t.Errorf("GET %s = %d %s, want 200 with the delivery %s", path, w.Code, body, want)
 					}
 				}

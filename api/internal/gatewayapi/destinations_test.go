@@ -65,32 +65,29 @@ func TestDestinationIsNoSource(t *testing.T) {
 
 func TestWrongDestinationsAreRefused(t *testing.T) {
 	t.Parallel()
-	g, old := newFannedGateway(t), apitest.NewGateway(t, nil)
+	g := newFannedGateway(t)
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "invoice.paid"))
 	own := "/v1/sources/" + apitest.Ask[types.Source](t, g, "POST", "/v1/sources", `{"provider":"syllecta"}`).ID
 	const all, another = fannedSource + "/destinations", `{"name":"a","callbackUrl":"https://a.example"}`
 	for _, c := range []struct {
-		g                    *apitest.Gateway
 		method, target, body string
 		kind                 *problem.Kind
 		words                string
 	}{
-		{g, "POST", all, `{"name":"a"}`, problem.MissingField, "callbackUrl"},
-		{g, "POST", all, `{"name":"default","callbackUrl":"https://a.example"}`, problem.Conflict, "name"},
-		{g, "PATCH", all + "/billing", `{"eventTypes":["a","b, c"]}`, problem.InvalidField, "eventTypes[1]"},
-		{g, "PATCH", all + "/billing", `{"eventTypes":[" "]}`, problem.InvalidField, "eventTypes[0]"},
-		{g, "PATCH", all + "/billing", `{"callbackUrl":""}`, problem.InvalidField, "callbackUrl"},
-		{g, "PATCH", all + "/billing", `{"raw":true}`, problem.InvalidField, "raw"},
-		{g, "PATCH", all + "/none", `{}`, problem.NotFound, "destination"},
-		{g, "DELETE", all + "/default", "", problem.Conflict, "callbackUrl"},
-		{g, "DELETE", all + "/billing", "", problem.Conflict, "wait"},
-		{g, "DELETE", fannedSource, "", problem.Conflict, "wait"},
-		{g, "POST", own + "/destinations", another, problem.Conflict, "one destination"},
-		{g, "PATCH", own, `{"eventTypes":["a"]}`, problem.InvalidField, "eventTypes"},
-		{old, "POST", all, another, problem.UpgradePending, "destinations"},
-		{old, "PATCH", fannedSource, `{"eventTypes":["a"]}`, problem.UpgradePending, "eventTypes"},
+		{"POST", all, `{"name":"a"}`, problem.MissingField, "callbackUrl"},
+		{"POST", all, `{"name":"default","callbackUrl":"https://a.example"}`, problem.Conflict, "name"},
+		{"PATCH", all + "/billing", `{"eventTypes":["a","b, c"]}`, problem.InvalidField, "eventTypes[1]"},
+		{"PATCH", all + "/billing", `{"eventTypes":[" "]}`, problem.InvalidField, "eventTypes[0]"},
+		{"PATCH", all + "/billing", `{"callbackUrl":""}`, problem.InvalidField, "callbackUrl"},
+		{"PATCH", all + "/billing", `{"raw":true}`, problem.InvalidField, "raw"},
+		{"PATCH", all + "/none", `{}`, problem.NotFound, "destination"},
+		{"DELETE", all + "/default", "", problem.Conflict, "callbackUrl"},
+		{"DELETE", all + "/billing", "", problem.Conflict, "wait"},
+		{"DELETE", fannedSource, "", problem.Conflict, "wait"},
+		{"POST", own + "/destinations", another, problem.Conflict, "one destination"},
+		{"PATCH", own, `{"eventTypes":["a"]}`, problem.InvalidField, "eventTypes"},
 	} {
-		doc := apitest.WantProblem(t, apitest.Call(t, c.g.Server, c.method, c.target, c.body, apitest.AsTenant(c.g.Key)), c.kind)
+		doc := apitest.WantProblem(t, apitest.Call(t, g.Server, c.method, c.target, c.body, apitest.AsTenant(g.Key)), c.kind)
 		assert.Contains(t, fmt.Sprintf("problem of %s %s %s", c.method, c.target, c.body), doc, c.words)
 	}
 }
@@ -117,9 +114,10 @@ func TestDisablingASourceOrOneDestination(t *testing.T) {
 	}
 }
 
-func TestUnmatchedEventHasNoPayloadByDefault(t *testing.T) {
+func TestUnmatchedEventHasNoPayloadUnderMetadataOnly(t *testing.T) {
 	t.Parallel()
 	g := newFannedGateway(t)
+	g.Node.Apply(fsm.UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: fsm.PayloadMetadataOnly})
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "other"))
 	event := "/v1/events/" + g.Events()[0].ID.String()
 	e := apitest.Ask[types.Event](t, g, "GET", event, "")
@@ -132,7 +130,6 @@ func TestUnmatchedEventHasNoPayloadByDefault(t *testing.T) {
 func TestUnmatchedEventIsListedAndReplayed(t *testing.T) {
 	t.Parallel()
 	g := newFannedGateway(t)
-	g.Node.Apply(fsm.UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: fsm.PayloadRawDebugWindow})
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "order.made"))
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_2", "other")), 200, apitest.AcceptedReceipt)
 	found := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events?status=unmatched", "").Events

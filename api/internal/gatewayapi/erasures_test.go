@@ -92,6 +92,7 @@ func TestAuditEntriesAreFoundByKey(t *testing.T) {
 		g.Node.Apply(fsm.Audited{By: fsm.Actor{Name: "admin", Role: "admin"}, Command: fsm.Complete{
 			ID: fsm.RecordID{Tenant: 1, Scope: scope, Key: key}, Status: 200, Headers: []byte("{}"), Body: []byte("1"), TTLMs: 60_000}})
 	}
+	g.Node.Apply(fsm.UpdateTenant{Tenant: 1, SetHashAuditKeys: true}) // a tenant from before 0.6.0 has keys in plain text
 	complete("before", key)
 	if got := apitest.Ask[types.Tenant](t, g, "PATCH", "/v1/tenant", `{"auditKeys":"hashed"}`); got.AuditKeys != "hashed" {
 		t.Errorf("%+v", got)

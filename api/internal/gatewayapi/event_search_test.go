@@ -28,6 +28,7 @@ import (
 func newPayloadNode(t *testing.T, payloads ...string) *apitest.EventNode {
 	t.Helper()
 	n, _ := apitest.NewSealedNode(t, apitest.Sensitive)
+	deliverAndDropPayload(n, "s2")
 	n.Server.Config.Now = func() time.Time { return time.UnixMilli(n.NowMs) }
 	for i, payload := range payloads {
 		plain, err := webhook.EncodeStored(webhook.Stored{Payload: []byte(payload)})

@@ -83,12 +83,15 @@ func TestEventsThatDoNotChange(t *testing.T) {
 	e := n.Report(n.Accept(gone, "x1", "t"), fsm.Attempt{StatusCode: 200}, fsm.DeliverySucceeded)
 	n.Events["x1"] = e
 	n.Apply(fsm.DeleteSource{Tenant: 1, PublicID: "src_x"})
+	n.Events["s3"] = n.Accept(n.Directory().Source(1, "src_s"), "s3", "t")
+	deliverAndDropPayload(n, "s3")
 	before := apitest.ReadAudit(t, n.Server, "").Total
 	for _, who := range asWhom(n) {
 		for _, c := range []struct{ event, change, words string }{
 			{"s2", "replay", "the event is already due for delivery; check the source's delivery status to see why it is waiting; nothing was changed"},
 			{"d1", "replay", "the event is held until its source is enabled; nothing was changed"},
-			{"i1", "replay", "the event's payload is no longer stored"},
+			{"i1", "replay", "no destination matches the event's type"},
+			{"s3", "replay", "the event's payload is no longer stored"},
 			{"x1", "replay", "the event's source was deleted"},
 			{"i1", "ignore", "the event is already ignored; nothing was changed"},
 			{"s1", "ignore", "the event is already processed"},

@@ -24,8 +24,8 @@ func TestListEvents(t *testing.T) {
 	const none = `"queued":0,"processed":0,"delivery_failed":0,"held":0,"ignored":0,"cached":0`
 	one := func(status string) string { return strings.Replace(none, `"`+status+`":0`, `"`+status+`":1`, 1) }
 	want := `{"events":[` +
-		`{"eventId":"` + id("i1") + `","id":"i1","provider":"shopify","source":"default","providerRawType":"raw.order.created",` +
-		`"type":"order.created","status":"ignored","receivedAt":"2026-11-20T12:00:05.000Z","attempts":0,"replayCount":0,"payloadForm":"none"},` +
+		`{"eventId":"` + id("i1") + `","id":"i1","provider":"shopify","source":"default","unmatched":true,"providerRawType":"raw.order.created",` +
+		`"type":"order.created","status":"ignored","receivedAt":"2026-11-20T12:00:05.000Z","attempts":0,"replayCount":0,"payloadForm":"raw"},` +
 		`{"eventId":"` + id("d1") + `","id":"d1","provider":"github","source":"off","providerRawType":"raw.push",` +
 		`"type":"push","status":"held","receivedAt":"2026-11-20T12:00:04.000Z","attempts":0,"replayCount":0,"payloadForm":"raw"},` +
 		`{"eventId":"` + id("g1") + `","id":"g1","provider":"github","source":"ci","providerRawType":"raw.push",` +

@@ -33,8 +33,10 @@ func TestShowEvent(t *testing.T) {
 	n := apitest.NewEventNode(t)
 	g1, s1, i1 := n.Events["g1"], n.Events["s1"], n.Events["i1"]
 	apitest.WantBody(t, show(t, n, i1, ""), 200, `{"eventId":"`+i1.ID.String()+`","id":"i1","provider":"shopify","source":"default",`+
-		`"providerRawType":"raw.order.created","type":"order.created","status":"ignored","receivedAt":"2026-11-20T12:00:05.000Z",`+
-		`"attempts":0,"replayCount":0,"payloadForm":"none","settledAt":"2026-11-20T12:00:05.000Z","attemptLog":[],"duplicates":[]}`)
+		`"unmatched":true,"providerRawType":"raw.order.created","type":"order.created","status":"ignored","receivedAt":"2026-11-20T12:00:05.000Z",`+
+		`"attempts":0,"replayCount":0,"payloadForm":"raw","settledAt":"2026-11-20T12:00:05.000Z",`+
+		`"payloadKeptUntil":"2026-11-27T12:00:05.000Z","attemptLog":[],"duplicates":[],`+
+		`"payloadError":"this node does not have the key-encryption key that decrypts the payload"}`)
 	for _, c := range []struct {
 		e    *fsm.Event
 		part string

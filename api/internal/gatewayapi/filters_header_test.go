@@ -63,23 +63,17 @@ func TestSearchNamesAHeader(t *testing.T) {
 func TestUnusableHeaderIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		level              uint32
 		method, path, body string
-		kind               *problem.Kind
 		word               string
 	}{
-		{fsm.Level8, "PATCH", fannedSource, `{"orderBy":"header:X-Shop"}`, problem.UpgradePending, "level 9"},
-		{fsm.Level8, "PATCH", filteredBilling, `{"filter":{"header:X-Shop":["a"]}}`, problem.UpgradePending, "level 9"},
-		{fsm.Level8, "GET", "/v1/event-search?payloadContains=a&header=X-Shop", "", problem.UpgradePending, "level 9"},
-		{fsm.Level9, "PATCH", fannedSource, `{"orderBy":"header:"}`, problem.InvalidField, "must contain a valid header name"},
-		{fsm.Level9, "PATCH", fannedSource, `{"orderBy":"X-Shop"}`, problem.InvalidField, "header:X-"},
-		{fsm.Level9, "PATCH", filteredBilling, `{"filter":{"header:authorization":["a"]}}`, problem.InvalidField, "never stored"},
-		{fsm.Level9, "GET", "/v1/event-search?payloadContains=a&header=a+b", "", problem.InvalidField, "must contain a valid header name"},
+		{"PATCH", fannedSource, `{"orderBy":"header:"}`, "must contain a valid header name"},
+		{"PATCH", fannedSource, `{"orderBy":"X-Shop"}`, "header:X-"},
+		{"PATCH", filteredBilling, `{"filter":{"header:authorization":["a"]}}`, "never stored"},
+		{"GET", "/v1/event-search?payloadContains=a&header=a+b", "", "must contain a valid header name"},
 	} {
 		g := newFannedGateway(t)
-		raiseTo(g, c.level)
 		w := apitest.Call(t, g.Server, c.method, c.path, c.body, apitest.AsTenant(g.Key))
-		if doc := apitest.WantProblem(t, w, c.kind); !strings.Contains(doc, c.word) {
+		if doc := apitest.WantProblem(t, w, problem.InvalidField); !strings.Contains(doc, c.word) {
 			t.Errorf("%s %s: the problem is %s, want %q in it", c.path, c.body, doc, c.word)
 		}
 	}

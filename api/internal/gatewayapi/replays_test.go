@@ -21,6 +21,11 @@ func fail(n *apitest.EventNode, s *fsm.Source, count int) {
 	}
 }
 
+// deliverAndDropPayload reports that the first attempt of an event has succeeded, and that its payload is not kept.
+func deliverAndDropPayload(n *apitest.EventNode, providerID string) {
+	n.Apply(fsm.ReportAttempt{Tenant: 1, Event: n.Events[providerID].ID, Number: 1, Result: fsm.DeliverySucceeded, SetPayload: true})
+}
+
 func TestReplayEvents(t *testing.T) {
 	t.Parallel()
 	for body, want := range map[string]string{
@@ -30,7 +35,7 @@ func TestReplayEvents(t *testing.T) {
 		`{"provider":"stripe"}`:                             `"matched":0,"replayed":0,"dryRun":false`,
 		`{"status":"processed"}`:                            `"matched":1,"replayed":1,"dryRun":false`,
 		`{"status":"held"}`:                                 `"matched":0,"replayed":0,"dryRun":false,"passedOver":1`, // it waits for its source
-		`{"status":"ignored"}`:                              `"matched":0,"replayed":0,"dryRun":false,"passedOver":1,"withoutPayload":1`,
+		`{"status":"ignored"}`:                              `"matched":0,"replayed":0,"dryRun":false,"passedOver":1`, // no destination takes it
 		`{"from":"2026-11-20T12:00:04Z"}`:                   `"matched":0,"replayed":0,"dryRun":false`,
 		`{"from":"2026-11-20","to":"2026-11-20","limit":1}`: `"matched":1,"replayed":1,"dryRun":false`,
 	} {
@@ -45,6 +50,14 @@ func TestReplayEvents(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestReplayCountsEventsWithoutAPayload(t *testing.T) {
+	t.Parallel()
+	n := apitest.NewEventNode(t)
+	deliverAndDropPayload(n, "s2")
+	w := apitest.Call(t, n.Server, "POST", "/v1/replays", `{"status":"processed"}`, apitest.AsTenant(n.Key))
+	apitest.WantBody(t, w, 200, `{"ok":true,"matched":1,"replayed":1,"dryRun":false,"passedOver":1,"withoutPayload":1}`)
 }
 
 // TestReplayManyEvents: several log entries replay them, the oldest first, with the same nonce.

@@ -71,11 +71,11 @@ func TestHeadersAndTimeout(t *testing.T) {
 
 func TestWrongHeadersAndTimeouts(t *testing.T) {
 	t.Parallel()
-	n, s, key := newSourceNode(t)
-	refused := func(fields string, kind *problem.Kind, want string) {
+	_, s, key := newSourceNode(t)
+	refused := func(fields, want string) {
 		t.Helper()
 		for _, c := range [][3]string{{"PATCH", "/src_1", "{"}, {"POST", "", `{"provider":"github","name":"new",`}} {
-			doc := apitest.WantProblem(t, apitest.Call(t, s, c[0], apitest.SourcesPath+c[1], c[2]+fields+"}", apitest.AsTenant(key)), kind)
+			doc := apitest.WantProblem(t, apitest.Call(t, s, c[0], apitest.SourcesPath+c[1], c[2]+fields+"}", apitest.AsTenant(key)), problem.InvalidField)
 			name := fmt.Sprintf("problem of %s %.80s", c[0], fields)
 			assert.Contains(t, name, doc, want)
 			if strings.Contains(doc, "canary") {
@@ -83,12 +83,8 @@ func TestWrongHeadersAndTimeouts(t *testing.T) {
 			}
 		}
 	}
-	refused(`"callbackUrl":"https://a.example/","headers":{"A":"canary"}`, problem.UpgradePending, "feature level 5")
-	refused(`"timeoutSeconds":1`, problem.UpgradePending, "feature level 5")
-	if w := apitest.Call(t, s, "PATCH", apitest.SourcesPath+"/src_1", `{"timeoutSeconds":0,"headers":{}}`, apitest.AsTenant(key)); w.Code != 200 {
-		t.Errorf("response to the default values below level 5 = %d %s, want 200", w.Code, w.Body)
-	}
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
+	defaults := apitest.Call(t, s, "PATCH", apitest.SourcesPath+"/src_1", `{"timeoutSeconds":0,"headers":{}}`, apitest.AsTenant(key))
+	apitest.CheckStatus(t, "the default values", defaults, 200)
 	long := strings.Repeat("x", 4_096)
 	for fields, want := range map[string]string{
 		`"timeoutSeconds":301`:                              "timeoutSeconds",
@@ -103,7 +99,7 @@ func TestWrongHeadersAndTimeouts(t *testing.T) {
 		`"headers":{"A":"“canary”"}`:                        "printable ASCII",
 		`"headers":{"A":"` + long + `","B":"` + long + `"}`: "total 8194 bytes, and the limit is 8192",
 	} {
-		refused(fields, problem.InvalidField, want)
+		refused(fields, want)
 	}
 }
 

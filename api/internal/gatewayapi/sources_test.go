@@ -31,13 +31,14 @@ func TestSources(t *testing.T) {
 	n, key := fakenode.New(t, "n1")
 	s := apitest.NewSourceServer(t, n)
 	const admins = "/v1/admin/tenants/demo/sources"
+	const room = `,"room":{"events":3333332,"bytes":1073741824,"disk":true}` // of each of two sources
 	apitest.WantBody(t, apitest.Call(t, s, "GET", apitest.SourcesPath, "", apitest.AsTenant(key)), 200, `{"sources":[]}`)
 	made := apitest.MakeSource(t, s, key, `{"provider":"stripe","callbackUrl":"https://shop.example/hooks","secrets":["`+apitest.StripeKey+`"]}`)
 	one := `{"id":"` + made.ID + `","provider":"stripe","name":"default","callbackUrl":"https://shop.example/hooks",` +
-		`"enabled":true,"raw":false,"options":{},"dedupeWindowSeconds":604800,"retryDelaysSeconds":[],"maxConcurrency":0,` +
+		`"enabled":true,"raw":false,"options":{},"dedupe":"auto","dedupeWindowSeconds":604800,"retryDelaysSeconds":[],"maxConcurrency":0,` +
 		`"maxPerSecond":0,"secrets":[{"id":"` + made.Secrets[0].ID + `","hint":"6789","createdAt":"2026-11-20T12:00:00.000Z"}],` +
 		`"signingSecretCreatedAt":"2026-11-20T12:00:00.000Z","ingressPath":"/v1/t/demo/webhooks/stripe","createdAt":"2026-11-20T12:00:00.000Z","updatedAt":"2026-11-20T12:00:00.000Z",` +
-		`"delivery":{"breaker":"closed","inFlight":0,"queued":0}}`
+		`"delivery":{"breaker":"closed","inFlight":0,"queued":0}` + room + `}`
 	assert.MustMatch(t, made.ID, `^src_[0-9A-Za-z]{22}$`)
 	assert.MustMatch(t, made.Secrets[0].ID, `^sec_[0-9A-Za-z]{22}$`)
 	assert.MustMatch(t, made.SigningSecret, `^whsec_[0-9A-Za-z+/]{43}=$`)
@@ -48,11 +49,11 @@ func TestSources(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := `{"id":"` + two.ID + `","provider":"standardwebhooks","name":"eu","callbackUrl":"","enabled":false,"raw":true,` +
-		`"options":{"toleranceSeconds":60},"dedupeWindowSeconds":60,"retryDelaysSeconds":[0,604800],"maxConcurrency":100,` +
+		`"options":{"toleranceSeconds":60},"dedupe":"auto","dedupeWindowSeconds":60,"retryDelaysSeconds":[0,604800],"maxConcurrency":100,` +
 		`"maxPerSecond":10000,"secrets":[],"signingSecretCreatedAt":"2026-11-20T12:00:00.000Z",` +
 		`"ingressPath":"/v1/t/demo/webhooks/standardwebhooks?source=eu",` +
 		`"createdAt":"2026-11-20T12:00:00.000Z","updatedAt":"2026-11-20T12:00:00.000Z",` +
-		`"disabledAt":"2026-11-20T12:00:00.000Z","delivery":{"breaker":"closed","inFlight":0,"queued":0}`
+		`"disabledAt":"2026-11-20T12:00:00.000Z","delivery":{"breaker":"closed","inFlight":0,"queued":0}` + room
 	apitest.WantBody(t, second, 201, other+`,"signingSecret":"`+two.SigningSecret+`"}`)
 	if two.SigningSecret == made.SigningSecret {
 		t.Error("two sources sign with one key")
@@ -81,9 +82,9 @@ func TestSourceChanges(t *testing.T) {
 	made := apitest.MakeSource(t, s, key, `{"provider":"generic","secrets":["00ff00ff00ff00ff"]}`)
 	path := apitest.SourcesPath + "/" + made.ID
 	for _, c := range []struct{ body, answer string }{
-		{`{}`, `"callbackUrl":"","enabled":true,"raw":false,"options":{},"dedupeWindowSeconds":604800,`},
+		{`{}`, `"callbackUrl":"","enabled":true,"raw":false,"options":{},"dedupe":"auto","dedupeWindowSeconds":604800,`},
 		{`{"callbackUrl":null,"options":null,"raw":null,"enabled":null,"retryDelaysSeconds":null,"maxPerSecond":null}`,
-			`"callbackUrl":"","enabled":true,"raw":false,"options":{},"dedupeWindowSeconds":604800,`},
+			`"callbackUrl":"","enabled":true,"raw":false,"options":{},"dedupe":"auto","dedupeWindowSeconds":604800,`},
 		{`{"callbackUrl":"http://10.0.0.1:8080/a?b=c"}`, `"callbackUrl":"http://10.0.0.1:8080/a?b=c","enabled":true`},
 		{`{"enabled":false}`, `"enabled":false,"raw":false`},
 		{`{"raw":true}`, `"enabled":false,"raw":true`},

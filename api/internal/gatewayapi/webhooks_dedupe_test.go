@@ -2,6 +2,7 @@ package gatewayapi_test
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
 	"fmt"
@@ -26,6 +27,25 @@ const (
 
 func raiseTo(g *apitest.Gateway, level uint32) {
 	g.Node.Apply(fsm.RaiseFeatureLevel{Level: level, Version: fmt.Sprintf("0.%d.0", level)})
+}
+
+// addOldTokenSource stores tokenSource as release 0.5.0 did, without a dedupe setting. tokenOptions are further fields of the token.
+func addOldTokenSource(t *testing.T, g *apitest.Gateway, tokenOptions string) *fsm.Source {
+	t.Helper()
+	options := `{"token":{"query":"k"` + tokenOptions + `}}`
+	return g.AddSource(t, fsm.Source{Provider: "generic", Options: []byte(options)}, "the-token")
+}
+
+// storeOldEvent stores an event with the identity that an earlier release gave it, which today's API no longer produces.
+func storeOldEvent(t *testing.T, g *apitest.Gateway, s *fsm.Source, event fsm.AcceptEvent, payload string) {
+	t.Helper()
+	sum := sha256.Sum256([]byte(payload))
+	event.Tenant = s.Tenant
+	event.Source = s.ID
+	event.Nonce = g.Node.Index + 1
+	event.BodyHash = [16]byte(sum[:])
+	event.Payload = []byte("sealed")
+	assert.MustEqual(t, "outcome of the old event", g.Node.Apply(event)[0].Outcome, fsm.EventAccepted)
 }
 
 // wantReceipt sends a body to the source with the token.
@@ -62,11 +82,11 @@ func TestWhatMakesADuplicate(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			g := apitest.NewGateway(t, nil)
-			if raiseTo(g, fsm.Level5); !c.old {
-				raiseTo(g, fsm.Level6)
+			if c.old {
+				addOldTokenSource(t, g, c.token)
+			} else {
+				apitest.MakeSource(t, g.Server, g.Key, fmt.Sprintf(tokenSource, c.token, c.setting))
 			}
-			apitest.MakeSource(t, g.Server, g.Key, fmt.Sprintf(tokenSource, c.token, c.setting))
-			raiseTo(g, fsm.Level6)
 			for i, r := range requests {
 				wantReceipt(t, g, r[0], r[1], map[byte]string{'n': apitest.AcceptedReceipt, '-': apitest.CachedReceipt}[c.want[i]])
 			}
@@ -84,27 +104,23 @@ func TestWhatMakesADuplicate(t *testing.T) {
 func TestDedupeOfAnExistingSource(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	raiseTo(g, fsm.Level5)
-	path := apitest.SourcesPath + "/" + apitest.MakeSource(t, g.Server, g.Key, fmt.Sprintf(tokenSource, "", "")).ID
+	s := addOldTokenSource(t, g, "")
+	const idOfForm = "sha256:4eeb2f54b522ae02cace3970fc885251eee9f274a16b54eda6962814c88e7d99"
+	storeOldEvent(t, g, s, fsm.AcceptEvent{ProviderID: "7"}, opened)
+	storeOldEvent(t, g, s, fsm.AcceptEvent{ProviderID: idOfForm}, `"id=tr_1"`)
+	path := apitest.SourcesPath + "/" + s.PublicID
 	change := func(body string) string {
 		return apitest.Call(t, g.Server, "PATCH", path, body, apitest.AsTenant(g.Key)).Body.String()
 	}
 	warned := func() bool {
 		return strings.Contains(apitest.Call(t, g.Server, "GET", "/v1/warnings", "", apitest.AsTenant(g.Key)).Body.String(), "source update generic/default --dedupe auto")
 	}
-	if doc := apitest.WantProblem(t, apitest.Call(t, g.Server, "PATCH", path, `{"dedupe":"off"}`, apitest.AsTenant(g.Key)), problem.UpgradePending); !strings.Contains(fmt.Sprint(doc), "dedupe") {
-		t.Errorf("the refusal does not name the field: %v", doc)
-	}
-	wantReceipt(t, g, "&order=1", opened, apitest.AcceptedReceipt)
-	wantReceipt(t, g, "&order=1", "id=tr_1", apitest.AcceptedReceipt)
-	wantReceipt(t, g, "&order=2", "id=tr_1", apitest.CachedReceipt)
 
-	raiseTo(g, fsm.Level6)
 	wantReceipt(t, g, "&order=1", "id=tr_1", apitest.CachedReceipt)
 	changed := change(`{"options":{"token":{"query":"k"}}}`)
-	assert.Lacks(t, "after a change by an old client: source", changed, `"dedupe"`)
-	assert.Contains(t, "after a change by an old client: source", changed, `"dedupeWarning"`)
-	assert.Equal(t, "after a change by an old client: warned", warned(), false)
+	assert.Lacks(t, "after a change of the options: source", changed, `"dedupe"`)
+	assert.Contains(t, "after a change of the options: source", changed, `"dedupeWarning"`)
+	assert.Equal(t, "after a change of the options: warned", warned(), false)
 	wantReceipt(t, g, "&order=1", closed, apitest.CachedReceipt)
 	if !warned() {
 		t.Error("no warning names the setting")
@@ -119,7 +135,7 @@ func TestDedupeOfAnExistingSource(t *testing.T) {
 		wantReceipt(t, g, "&order=1", closed, apitest.CachedReceipt)
 	}
 	if doc := change(`{"options":{"token":{"query":"k"}}}`); !strings.Contains(doc, `"dedupe":"auto"`) {
-		t.Errorf("an old client has reset the setting: %s", doc)
+		t.Errorf("a change of the options has reset the setting: %s", doc)
 	}
 	apitest.WantProblem(t, apitest.Call(t, g.Server, "PATCH", path, `{"dedupe":"never"}`, apitest.AsTenant(g.Key)), problem.InvalidField)
 	apitest.WantProblem(t, apitest.Call(t, g.Server, "POST", apitest.SourcesPath, `{"provider":"syllecta","dedupe":"off"}`, apitest.AsTenant(g.Key)), problem.InvalidField)

@@ -16,7 +16,7 @@ import (
 func TestComposedIDs(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	g.AddSource(t, fsm.Source{Provider: "adyen"}, gatewayapi.AdyenKey)
+	s := g.AddSource(t, fsm.Source{Provider: "adyen"}, gatewayapi.AdyenKey)
 	day := 0
 	send := func(file, account string) {
 		t.Helper()
@@ -30,8 +30,7 @@ func TestComposedIDs(t *testing.T) {
 		body := `{"notificationItems":[{"NotificationRequestItem":` + strings.Replace(item, "?", signature, 1) + `}]}`
 		apitest.WantBody(t, apitest.Call(t, g.Server, "POST", "/v1/t/demo/webhooks/adyen", body, "Content-Type: application/json"), 200, "[accepted]")
 	}
-	send("old", "EU")
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
+	storeOldEvent(t, g, s, fsm.AcceptEvent{ProviderID: "old/REPORT_AVAILABLE/true"}, "") // release 0.4 stored no distinction
 	send("old", "EU")
 	for range 2 {
 		send("new", "EU")

@@ -53,6 +53,8 @@ func wantEvents(t *testing.T, g *apitest.Gateway, provider, body string, want in
 	}
 }
 
+const echoType = "whatsapp_business_account.smb_message_echoes"
+
 func echoes(ids ...string) string {
 	for i, id := range ids {
 		ids[i] = `{"id":"` + id + `","from":"1","to":"2"}`
@@ -61,19 +63,33 @@ func echoes(ids ...string) string {
 		strings.Join(ids, ",") + `]}}]}]}`
 }
 
+// unsplitEchoes returns the single event that release 0.6.0 made of echoes("a", "b") or echoes("c", "d"). ids is "ab" or "cd".
+func unsplitEchoes(ids string) fsm.AcceptEvent {
+	event := map[string]fsm.AcceptEvent{
+		"ab": {ProviderID: "sha256:27a5509c625990756d6a672e85a01fb70f6640c3f0ea3f8211c753d766d7a240", Distinction: "38f0b58e565b3852"},
+		"cd": {ProviderID: "sha256:5073c925b7a39e10681fe0cfb0806cfaaea006922c84e36d93d17aba03412ec7", Distinction: "066b719455f330c1"},
+	}[ids]
+	event.RawType = echoType
+	event.Type = echoType
+	return event
+}
+
 func TestEachEchoArrivesOnce(t *testing.T) {
 	t.Parallel()
 	for _, setting := range []fsm.Dedupe{fsm.DedupeUnset, fsm.DedupeAuto, fsm.DedupeID, fsm.DedupeContent} {
 		g := newKeepingGateway(t)
-		g.AddSource(t, fsm.Source{Provider: "meta", Dedupe: setting}, "app|verify")
-		wantEvents(t, g, "meta", echoes("a", "b"), 1)
-		raiseTo(g, fsm.Level7)
+		s := g.AddSource(t, fsm.Source{Provider: "meta", Dedupe: setting}, "app|verify")
+		old := unsplitEchoes("ab")
+		if setting == fsm.DedupeID {
+			old.Distinction = "" // this setting stores no hash of the query
+		}
+		storeOldEvent(t, g, s, old, echoes("a", "b"))
 		wantEvents(t, g, "meta", echoes("a", "b"), 0)
 		wantEvents(t, g, "meta", echoes("c", "d"), 2)
 		wantEvents(t, g, "meta", echoes("d"), 0)
 		wantEvents(t, g, "meta", echoes("c", "e"), 1)
-		for _, e := range g.Events() {
-			if e.Type != "whatsapp_business_account.smb_message_echoes" || e.OrderKey == 0 {
+		for _, e := range g.Events()[1:] {
+			if e.Type != echoType || e.OrderKey == 0 {
 				t.Errorf("%s has the type %s and the order key %d", e.ProviderID, e.Type, e.OrderKey)
 			}
 		}
@@ -84,8 +100,7 @@ func TestResendOfUnmatchedEchoesBringsAll(t *testing.T) {
 	t.Parallel()
 	g := newKeepingGateway(t)
 	s := g.AddSource(t, fsm.Source{Provider: "meta", EventTypes: []string{"none"}}, "app|verify")
-	wantEvents(t, g, "meta", echoes("a", "b"), 1)
-	raiseTo(g, fsm.Level7)
+	storeOldEvent(t, g, s, unsplitEchoes("ab"), echoes("a", "b"))
 	apitest.Call(t, g.Server, "PATCH", apitest.SourcesPath+"/"+s.PublicID, `{"eventTypes":["*"]}`, apitest.AsTenant(g.Key))
 	wantEvents(t, g, "meta", echoes("a", "b"), 2)
 	wantEvents(t, g, "meta", echoes("a", "b"), 0)
@@ -94,15 +109,17 @@ func TestResendOfUnmatchedEchoesBringsAll(t *testing.T) {
 func TestChatMessageIsCreatedOnce(t *testing.T) {
 	t.Parallel()
 	g := newKeepingGateway(t)
-	g.AddSource(t, fsm.Source{Provider: "msgraph", Dedupe: fsm.DedupeAuto}, "state")
+	s := g.AddSource(t, fsm.Source{Provider: "msgraph", Dedupe: fsm.DedupeAuto}, "state")
 	send := func(change, kind, chat, key string, want int) {
 		t.Helper()
 		g.Node.Advance(time.Second)
 		wantEvents(t, g, "msgraph", fmt.Sprintf(`{"value":[{"clientState":"state","changeType":%q,"resource":%q,
 			"resourceData":{"id":"1","@odata.type":"#Microsoft.Graph.%s"},"encryptedContent":{"dataKey":%q}}]}`, change, chat, kind, key), want)
 	}
-	send("created", "chatMessage", "old", "k", 1)
-	raiseTo(g, fsm.Level7)
+	// Release 0.6.0 identified a chat message by a hash that includes its encrypted content.
+	storeOldEvent(t, g, s, fsm.AcceptEvent{
+		ProviderID: "sha256:ceecc7bfc5c0002f16ca87f7bb243a137e07b794798c2f85ec2b9cf4392b9e96", Distinction: "50ab30b99d7f25de",
+	}, "")
 	send("created", "chatMessage", "old", "k", 0)
 	for _, want := range []int{1, 0} {
 		send("created", "chatMessage", "a", "", want)
@@ -115,9 +132,7 @@ func TestChatMessageIsCreatedOnce(t *testing.T) {
 func TestOlderSourceWithIDOfBodyIgnoresTheQuery(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	raiseTo(g, fsm.Level5)
-	path := apitest.SourcesPath + "/" + apitest.MakeSource(t, g.Server, g.Key, fmt.Sprintf(tokenSource, `,"idOfBody":true`, "")).ID
-	raiseTo(g, fsm.Level6)
+	path := apitest.SourcesPath + "/" + addOldTokenSource(t, g, `,"idOfBody":true`).PublicID
 	shows := func(path, text string) bool {
 		return strings.Contains(apitest.Call(t, g.Server, "GET", path, "", apitest.AsTenant(g.Key)).Body.String(), text)
 	}
@@ -138,10 +153,9 @@ func TestEchoOfAnOlderEventArrivesOnce(t *testing.T) {
 	t.Parallel()
 	g := newKeepingGateway(t)
 	s := g.AddSource(t, fsm.Source{Provider: "meta", EventTypes: []string{"none"}}, "app|verify")
-	wantEvents(t, g, "meta", echoes("a", "b"), 1)
+	storeOldEvent(t, g, s, unsplitEchoes("ab"), echoes("a", "b"))
 	apitest.Call(t, g.Server, "PATCH", apitest.SourcesPath+"/"+s.PublicID, `{"eventTypes":["*"]}`, apitest.AsTenant(g.Key))
-	wantEvents(t, g, "meta", echoes("c", "d"), 1)
-	raiseTo(g, fsm.Level7)
+	storeOldEvent(t, g, s, unsplitEchoes("cd"), echoes("c", "d"))
 	delivered := apitest.Ask[types.EventPage](t, g, "GET", "/v1/events", "").Events[0].EventID
 	id, _ := fsm.ParseEventID(delivered)
 	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: id, Number: 1, Result: fsm.DeliverySucceeded, SetPayload: true})

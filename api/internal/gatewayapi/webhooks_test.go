@@ -2,6 +2,7 @@ package gatewayapi_test
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/base64"
 	"fmt"
 	"log/slog"
@@ -175,11 +176,12 @@ func TestWebhookThatCannotBeRead(t *testing.T) {
 	if !strings.Contains(doc, "cannot be read: invalid character") {
 		t.Error(doc)
 	}
-	doc = apitest.WantWebhookProblem(t, g.Post(t, apitest.StripeRoute, strings.Repeat("x", apitest.WebhookBodyBytes+1)), problem.BodyTooLarge, "body too large")
-	if !strings.Contains(doc, `"limit":1048576`) {
+	tooLarge := strings.Repeat("x", webhook.MaxBodyBytes+1)
+	doc = apitest.WantWebhookProblem(t, apitest.Call(t, g.Server, "POST", apitest.StripeRoute, tooLarge), problem.BodyTooLarge, "body too large")
+	if !strings.Contains(doc, `"limit":26214400`) {
 		t.Error(doc)
 	}
-	r := httptest.NewRequest("POST", apitest.StripeRoute, strings.NewReader(strings.Repeat("x", apitest.WebhookBodyBytes+1)))
+	r := httptest.NewRequest("POST", apitest.StripeRoute, strings.NewReader(tooLarge))
 	r.ContentLength = -1
 	w := httptest.NewRecorder()
 	g.Server.ServeHTTP(w, r)
@@ -190,7 +192,9 @@ func TestWebhookThatCannotBeRead(t *testing.T) {
 	}
 	fits := `{"id":"evt_big","type":"x","pad":"` + strings.Repeat("x", webhook.MaxEncodedBytes-2_000) + `"}`
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, fits), 200, apitest.AcceptedReceipt)
-	over := `{"id":"evt_bigger","type":"x","pad":"` + strings.Repeat("x", webhook.MaxEncodedBytes) + `"}`
+	noise := make([]byte, webhook.MaxLargeBytes) // random bytes do not compress
+	rand.Read(noise)
+	over := fmt.Sprintf(`{"id":"evt_bigger","type":"x","pad":"%x"}`, noise)
 	apitest.WantWebhookProblem(t, g.Post(t, apitest.StripeRoute, over), problem.BodyTooLarge, "body too large")
 	for _, contentType := range []string{"text/plain", "application/xml", "application/x-www-form-urlencoded", "x"} {
 		apitest.WantBody(t, g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_"+contentType, "x"), "Content-Type: "+contentType), 200, apitest.AcceptedReceipt)
@@ -205,9 +209,9 @@ func TestSuspendedTenantsWebhooks(t *testing.T) {
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, body), 200, apitest.AcceptedReceipt)
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, body), 200, apitest.CachedReceipt)
 	apitest.WantWebhookProblem(t, apitest.Call(t, g.Server, "POST", apitest.StripeRoute, body), problem.InvalidSignature, "invalid signature")
-	if e := g.Events()[0]; e.Status != fsm.EventIgnored || len(e.Payload) != 0 {
-		t.Errorf("%+v", e)
-	}
+	e := g.Events()[0]
+	assert.Equal(t, "status", e.Status, fsm.EventIgnored)
+	assert.Equal(t, "payload that is kept for a replay", string(g.Stored(t, e).Payload), body)
 }
 
 func TestWebhooksOverThePlan(t *testing.T) {

@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/internal/recordapi"
+	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/internal/assert"
 )
@@ -60,6 +61,10 @@ func TestRequestLimits(t *testing.T) {
 		if rt.Limit == 0 || rt.Role != pipeline.RoleTenant {
 			continue
 		}
+		limit := rt.Limit
+		if rt.Ingress {
+			limit = webhook.MaxBodyBytes
+		}
 		padded := func(size int64) string {
 			body := `{}`
 			for _, c := range tenantCalls {
@@ -72,15 +77,15 @@ func TestRequestLimits(t *testing.T) {
 			}
 			return body + strings.Repeat(" ", int(size)-len(body))
 		}
-		if w := apitest.Call(t, s, rt.Method, rt.Path, padded(rt.Limit), apitest.AsTenant(key)); w.Code == 413 || w.Code == 400 {
+		if w := apitest.Call(t, s, rt.Method, rt.Path, padded(limit), apitest.AsTenant(key)); w.Code == 413 || w.Code == 400 {
 			t.Errorf("%s %s at the limit: %d %s", rt.Method, rt.Path, w.Code, w.Body)
 		}
-		doc := apitest.WantProblem(t, apitest.Call(t, s, rt.Method, rt.Path, padded(rt.Limit+1), apitest.AsTenant(key)), problem.BodyTooLarge)
+		doc := apitest.WantProblem(t, apitest.Call(t, s, rt.Method, rt.Path, padded(limit+1), apitest.AsTenant(key)), problem.BodyTooLarge)
 		if !strings.Contains(doc, `"limit":`) {
 			t.Error(doc)
 		}
 		declared := &endless{}
-		for _, length := range []int64{rt.Limit + 1, -1} {
+		for _, length := range []int64{limit + 1, -1} {
 			r := httptest.NewRequest(rt.Method, rt.Path, io.NopCloser(declared))
 			r.ContentLength = length
 			r.Header.Set("Authorization", "Bearer "+key)
@@ -90,7 +95,7 @@ func TestRequestLimits(t *testing.T) {
 			if length > 0 && declared.read != 0 {
 				t.Errorf("%s %s read %d bytes of a body declared too large", rt.Method, rt.Path, declared.read)
 			}
-			if int64(declared.read) > 2*rt.Limit+(64<<10) {
+			if int64(declared.read) > 2*limit+(64<<10) {
 				t.Errorf("%s %s read %d bytes", rt.Method, rt.Path, declared.read)
 			}
 		}

@@ -37,7 +37,7 @@ func TestForwardedWebhookIsCountedOnce(t *testing.T) {
 func TestForwardedWebhooksAreBounded(t *testing.T) {
 	t.Parallel()
 	body := apitest.StripeEvent("evt_1", "x")
-	large := strings.Repeat("x", apitest.WebhookBodyBytes+1)
+	large := strings.Repeat("x", webhook.MaxBodyBytes+1)
 	for name, c := range map[string]struct {
 		fill func(*apitest.Server)
 		body string

@@ -45,17 +45,9 @@ func TestLargeWebhooks(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	body := largeStripeEvent("evt_1")
-	apitest.WantWebhookProblem(t, g.Post(t, apitest.StripeRoute, body), problem.BodyTooLarge, "body too large")
-	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, `{"id":"evt_0","type":"x"`+strings.Repeat(" ", 9_000)+`}`), 200, apitest.AcceptedReceipt)
-	if n := len(g.Events()[0].Payload); n < 9_000 {
-		t.Errorf("below level 6, a payload was compressed to %d bytes", n)
-	}
-
-	g.Node.Apply(apitest.ToCompressingLevel)
 	apitest.WantBody(t, g.Post(t, apitest.StripeRoute, body), 200, apitest.AcceptedReceipt)
-	if string(g.Stored(t, g.Events()[1]).Payload) != body {
+	if string(g.Stored(t, g.Events()[0]).Payload) != body {
 		t.Error("another payload is stored")
 	}
 	chunked := func(body string) *httptest.ResponseRecorder {
@@ -78,7 +70,7 @@ func TestLargeWebhooks(t *testing.T) {
 	}
 
 	show := func(query string) (e types.Event) {
-		w := apitest.Call(t, g.Server, "GET", "/v1/events/"+g.Events()[1].ID.String()+query, "", apitest.AsTenant(g.Key))
+		w := apitest.Call(t, g.Server, "GET", "/v1/events/"+g.Events()[0].ID.String()+query, "", apitest.AsTenant(g.Key))
 		if err := json.Unmarshal(w.Body.Bytes(), &e); err != nil || w.Code != 200 {
 			t.Fatalf("%d %.200s", w.Code, w.Body)
 		}

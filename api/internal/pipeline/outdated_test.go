@@ -188,9 +188,9 @@ func TestNodeThatIsFarBehindForwardsWebhooks(t *testing.T) {
 	const path = "/v1/t/demo/webhooks/stripe"
 	event := apitest.StripeEvent("evt_1", "a")
 	apitest.CheckStatus(t, "a webhook", p.Post(t, path, event), 200)
+	apitest.CheckStatus(t, "with a password", p.Post(t, path, event, "Authorization: Basic dTpw"), 200)
 
-	// At the level that the node knows, it would drop the password and reject the size.
-	apitest.CheckStatus(t, "with a password", p.Post(t, path, event, "Authorization: Basic dTpw"), 503)
+	// The node reserves memory for a large body only if it knows the source.
 	apitest.CheckStatus(t, "a large webhook", p.Post(t, path, strings.Repeat(" ", 1_200_000)+event), 503)
 }
 

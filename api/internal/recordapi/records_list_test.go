@@ -25,8 +25,9 @@ func TestCompletedRecordKeepsItsLock(t *testing.T) {
 		apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"s","key":"`+key+`","status":201,"body":"private"}`, auth)
 	}
 	const (
+		lost  = `"earlierHolder":{"owner":"first","fence":1099511627777,"lockedAt":"2026-11-20T12:00:00.000Z"}`
 		saved = `"expiresAt":"2026-11-21T12:00:02.000Z","status":201,"createdAt":"2026-11-20T12:00:02.000Z"`
-		a     = `{"scope":"s","key":"a","fence":1099511627778,"owner":"second",` + saved + `,"takeovers":1}`
+		a     = `{"scope":"s","key":"a","fence":1099511627778,"owner":"second",` + saved + `,"takeovers":1,` + lost + `}`
 		b     = `{"scope":"s","key":"b","fence":1099511627779,` + saved + `,"takeovers":0}`
 		c     = `{"scope":"s","key":"c",` + saved + `}`
 	)

@@ -21,13 +21,13 @@ func TestTenants(t *testing.T) {
 	const path = "/v1/admin/tenants"
 	w := apitest.Call(t, s, "POST", path, `{"slug":"acme","name":"Acme","monthlyClaims":5}`, apitest.AsAdmin)
 	id := regexp.MustCompile(`ten_[0-9A-Za-z]{22}`).FindString(w.Body.String())
-	tail := `"slug":"acme","name":"Acme","plan":"unlimited","status":"active","monthlyClaims":5,"payloadPolicy":"metadata_only","createdAt":"2026-11-20T12:00:00.000Z"`
+	tail := `"slug":"acme","name":"Acme","plan":"unlimited","status":"active","monthlyClaims":5,"payloadPolicy":"replay_window","auditKeys":"hashed","createdAt":"2026-11-20T12:00:00.000Z"`
 	apitest.WantBody(t, w, 201, `{"id":"`+id+`",`+tail+`}`)
 	apitest.WantProblem(t, apitest.Call(t, s, "POST", path, `{"slug":"acme"}`, apitest.AsAdmin), problem.Conflict)
 	apitest.WantProblem(t, apitest.Call(t, s, "POST", path, `{"name":"Acme"}`, apitest.AsAdmin), problem.MissingField)
 	apitest.WantProblem(t, apitest.Call(t, s, "POST", path, ``, apitest.AsAdmin), problem.InvalidJSON)
 	apitest.WantBody(t, apitest.Call(t, s, "GET", path, "", apitest.AsAdmin), 200, `{"tenants":[{"id":"ten_1","slug":"demo","name":"Demo",`+
-		`"plan":"unlimited","status":"active","monthlyClaims":0,"payloadPolicy":"metadata_only","createdAt":"2026-11-20T12:00:00.000Z"},{"id":"`+id+`",`+tail+`}]}`)
+		`"plan":"unlimited","status":"active","monthlyClaims":0,"payloadPolicy":"replay_window","auditKeys":"hashed","createdAt":"2026-11-20T12:00:00.000Z"},{"id":"`+id+`",`+tail+`}]}`)
 	n.Apply(fsm.Claim{ID: fsm.RecordID{Tenant: 2, Scope: "s", Key: "k"}, Owner: "o:", LeaseMs: 1000, TTLMs: 1000})
 	shown := `{"id":"` + id + `",` + tail + `,"usage":{"month":"2026-11","claims":1,"limit":5,` +
 		`"resetsAt":"2026-12-01T00:00:00.000Z","events":0,"eventLimit":0,"storedBytes":132,"storedBytesLimit":0}}`

@@ -36,8 +36,6 @@ func TestDeleteRecords(t *testing.T) {
 			t.Errorf("%s: %s", body, doc)
 		}
 	}
-	refused(problem.UpgradePending, ann+"}", "needs feature level 6")
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	refused(problem.MissingField, `{"scope":"s"}`, "set all")
 	refused(problem.UnknownField, ann+`,"to":"2026-11-01T00:00:00Z"}`, "`to` is not a field")
 	refused(problem.InvalidField, `{"scope":"s","prefix":""}`, "prefix")
@@ -85,8 +83,6 @@ func TestDeleteTenant(t *testing.T) {
 		}
 	}
 	id := g.Node.Directory().Tenant(1).PublicID
-	want("DELETE", demo, "", 409, "needs feature level 6")
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	want("DELETE", demo, "", 409, "syllecta tenant suspend demo")
 	want("PUT", demo+"/record", `{"scope":"s","key":"k"}`, 200, "")
 	want("PATCH", demo, `{"status":"suspended"}`, 200, "")

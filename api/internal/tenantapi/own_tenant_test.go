@@ -21,10 +21,10 @@ func TestOwnTenant(t *testing.T) {
 	key := n.AddKey("key_a", fsm.ScopeAdminTenant, 0)
 	tenant := func(policy string) string {
 		return `{"id":"ten_1","slug":"demo","name":"Demo","plan":"unlimited","status":"active","monthlyClaims":0,` +
-			`"payloadPolicy":"` + policy + `","createdAt":"2026-11-20T12:00:00.000Z"`
+			`"payloadPolicy":"` + policy + `","auditKeys":"hashed","createdAt":"2026-11-20T12:00:00.000Z"`
 	}
 	const usage = `,"usage":{"month":"2026-11","claims":0,"limit":0,"resetsAt":"2026-12-01T00:00:00.000Z","events":0,"eventLimit":0,"storedBytes":0,"storedBytesLimit":0}}`
-	apitest.WantBody(t, apitest.Call(t, s, "GET", "/v1/tenant", "", apitest.AsTenant(key)), 200, tenant("metadata_only")+usage)
+	apitest.WantBody(t, apitest.Call(t, s, "GET", "/v1/tenant", "", apitest.AsTenant(key)), 200, tenant("replay_window")+usage)
 	for _, policy := range []string{"raw_debug_window", "metadata_only", "redacted_payload"} {
 		apitest.WantBody(t, apitest.Call(t, s, "PATCH", "/v1/tenant", `{"payloadPolicy":"`+policy+`"}`, apitest.AsTenant(key)), 200, tenant(policy)+`}`)
 	}
@@ -131,4 +131,19 @@ func TestRevokingByATenantsKey(t *testing.T) {
 	apitest.CheckStatus(t, "DELETE /v1/keys/key_a", w, 200)
 	assert.Contains(t, "revoked key", w.Body.String(), `"revokedAt":"`)
 	assert.Equal(t, "RevokedAtMs of another tenant's key", n.Directory().Keys(2)[0].RevokedAtMs, 0)
+}
+
+func TestTenantFromBeforeLevel6KeepsItsSettings(t *testing.T) {
+	t.Parallel()
+	n, key := fakenode.NewAtLevel(t, "n1", fsm.Level5)
+	n.Upgrade()
+	s := apitest.NewServer(t, n, nil)
+	tenant := apitest.Call(t, s, "GET", "/v1/tenant", "", apitest.AsTenant(key)).Body.String()
+	assert.Contains(t, "the tenant", tenant, `"payloadPolicy":"metadata_only"`)
+	assert.Lacks(t, "the tenant", tenant, "auditKeys")
+
+	saved := apitest.Call(t, s, "PUT", "/v1/admin/tenants/demo/record", `{"scope":"orders","key":"a"}`, apitest.AsAdmin)
+	apitest.MustHaveStatus(t, "saving a result", saved, 200)
+	audit := apitest.Call(t, s, "GET", apitest.AuditPath, "", apitest.AsAdmin).Body.String()
+	assert.Contains(t, "the audit log", audit, `{"member":"key","before":"","after":"a"}`)
 }

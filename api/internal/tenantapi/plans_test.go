@@ -56,10 +56,10 @@ func TestPlans(t *testing.T) {
 		{"PUT", plansPath + "/starter", `{"monthlyClaims":1}`, 200,
 			`{"name":"starter","monthlyClaims":1,"requestsPerSecond":0,"maxTtlSeconds":0,"maxBodyBytes":0` + noEventLimits + `}`},
 		{"PATCH", "/v1/admin/tenants/demo", `{"plan":"gold"}`, 200, `{"id":"ten_1","slug":"demo","name":"Demo",` +
-			`"plan":"gold","status":"active","monthlyClaims":0,"payloadPolicy":"metadata_only","createdAt":"2026-11-20T12:00:00.000Z"}`},
+			`"plan":"gold","status":"active","monthlyClaims":0,"payloadPolicy":"replay_window","auditKeys":"hashed","createdAt":"2026-11-20T12:00:00.000Z"}`},
 		{"DELETE", gold, "", 409, "conflict"},
 		{"PATCH", "/v1/admin/tenants/demo", `{"plan":"unlimited"}`, 200, `{"id":"ten_1","slug":"demo","name":"Demo",` +
-			`"plan":"unlimited","status":"active","monthlyClaims":0,"payloadPolicy":"metadata_only","createdAt":"2026-11-20T12:00:00.000Z"}`},
+			`"plan":"unlimited","status":"active","monthlyClaims":0,"payloadPolicy":"replay_window","auditKeys":"hashed","createdAt":"2026-11-20T12:00:00.000Z"}`},
 		{"DELETE", gold, "", 200, `{"ok":true}`},
 		{"DELETE", gold, "", 404, "not_found"},
 		{"GET", gold, "", 404, "not_found"},

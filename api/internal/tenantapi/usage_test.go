@@ -55,8 +55,9 @@ func TestUsage(t *testing.T) {
 		tenth  = `{"day":"2026-12-10","claims":1,"replays":0,"conflicts":1,"rejected":0,` + apitest.NoEvents + `}`
 		before = `{"day":"2026-12-28","claims":1,"replays":1,"conflicts":0,"rejected":0,` + apitest.NoEvents + `}`
 		today  = `{"day":"2026-12-29","claims":3,"replays":0,"conflicts":0,"rejected":2,` + apitest.NoEvents + `}`
-		month  = `{"month":{"month":"2026-12","claims":5,"limit":5,"resetsAt":"2027-01-01T00:00:00.000Z","events":0,"eventLimit":0,"storedBytes":1848,"storedBytesLimit":0},"days":[`
-		none   = `"total":{"claims":0,"replays":0,"conflicts":0,"rejected":0,` + apitest.NoEvents + `}}`
+		month  = `{"month":{"month":"2026-12","claims":5,"limit":5,"resetsAt":"2027-01-01T00:00:00.000Z","events":0,"eventLimit":0,` +
+			`"storedBytes":1848,"reclaimableBytes":1302,"storedBytesLimit":0},"days":[`
+		none = `"total":{"claims":0,"replays":0,"conflicts":0,"rejected":0,` + apitest.NoEvents + `}}`
 	)
 	for _, c := range []struct{ query, days string }{
 		{"", tenth + `,` + before + `,` + today + `],"total":{"claims":5,"replays":1,"conflicts":1,"rejected":2,` + apitest.NoEvents + `}}`},

@@ -38,8 +38,8 @@ func TestAnswers(t *testing.T) {
 			if string(got) != c.want {
 				t.Errorf("decrypted answer = %q (error %v), want %q", got, err, c.want)
 			}
-			if c.want == "" && e.Kept[0].Answer != "" {
-				t.Errorf("stored answer = %q, want none", e.Kept[0].Answer)
+			if a := e.Kept[0]; c.want == "" && a.Answer != a.Withheld() {
+				t.Errorf("stored answer = %q, want at most the reason why it is withheld", a.Answer)
 			}
 		})
 	}
@@ -104,23 +104,20 @@ func TestOnlyAConnectionCanBlameTheEvent(t *testing.T) {
 func TestWithheldAnswers(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		level                    uint32
 		keep                     bool
 		status                   int
 		body                     string
 		wantWithheld, wantAnswer string
 	}{
-		"by default":     {level: fsm.Level10, status: 500, body: "no order", wantWithheld: fsm.WithheldAllowedRange},
-		"with opt-in":    {level: fsm.Level10, keep: true, status: 500, body: "no order", wantAnswer: "no order"},
-		"without a body": {level: fsm.Level10, status: 500},
-		"after success":  {level: fsm.Level10, status: 200, body: "thanks"},
-		"below level 10": {level: fsm.Level9, status: 500, body: "no order"},
+		"by default":     {status: 500, body: "no order", wantWithheld: fsm.WithheldAllowedRange},
+		"with opt-in":    {keep: true, status: 500, body: "no order", wantAnswer: "no order"},
+		"without a body": {status: 500},
+		"after success":  {status: 200, body: "thanks"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			o := newOutbox(t)
-			o.apply(fsm.RaiseFeatureLevel{Level: c.level, Version: "0.10.0"},
-				fsm.UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: fsm.PayloadRawDebugWindow})
+			o.apply(fsm.UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: fsm.PayloadRawDebugWindow})
 			s := o.source("default", serve(t, func(w http.ResponseWriter, _ *http.Request) {
 				w.WriteHeader(c.status)
 				io.WriteString(w, c.body)

@@ -143,7 +143,6 @@ func TestBadEventLosesItsTurn(t *testing.T) {
 	play(t, "503", 503, nil, alone(35*time.Second))
 	play(t, "hang", hang, nil, alone(50*time.Second))
 	play(t, "short schedule", 503, func(s *fsm.Source) { s.RetryDelaysMs = []int64{1_000} }, alone(5*time.Second))
-	playAt(t, fsm.Level6, "level 6", 503, nil, alone(time.Second))
 }
 
 func TestOutageIsReportedOnce(t *testing.T) {

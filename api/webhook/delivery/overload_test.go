@@ -1,7 +1,6 @@
 package delivery
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -121,14 +120,12 @@ func TestOrderOfABacklogAfterAFailure(t *testing.T) {
 		after   time.Duration
 		slots   int64
 		key     uint64
-		level   uint32
 		want    string
 	}{
 		"after a timeout":      {failure: hang, after: AttemptTimeout + time.Second, want: alternating},
 		"long after a timeout": {failure: hang, after: 3*AttemptTimeout + time.Second, want: oldestFirst},
 		"after a 504":          {failure: http.StatusGatewayTimeout, after: time.Second, want: oldestFirst},
 		"a concurrency of 1":   {failure: hang, after: AttemptTimeout + time.Second, slots: 1, want: oldestFirst},
-		"feature level 6":      {failure: hang, after: AttemptTimeout + time.Second, level: fsm.Level6, want: oldestFirst},
 		"an order key":         {failure: hang, after: AttemptTimeout + time.Second, key: 1, want: oldestFirst},
 	} {
 		configure := func(s *fsm.Source) {
@@ -136,7 +133,7 @@ func TestOrderOfABacklogAfterAFailure(t *testing.T) {
 			s.MaxPerSecond = 5 // no two requests start at once, so their order is defined
 			s.RetryDelaysMs = []int64{3_600_000}
 		}
-		playAt(t, cmp.Or(c.level, fsm.FeatureLevel), name, c.failure, configure, func(t *testing.T, s *scene) {
+		play(t, name, c.failure, configure, func(t *testing.T, s *scene) {
 			s.send(1, "bad", "a")
 			time.Sleep(c.after)
 			s.orderKey = c.key

@@ -274,20 +274,16 @@ func TestDestinationThatIsDownIsSpared(t *testing.T) {
 				}
 			}
 			for _, id := range s.good {
-				// From level 7 on, the history also has the attempts that use up no retry.
+				// The history also has the attempts that use up no retry.
 				e := s.event(id)
 				if e.ScheduleAttempts > 1 {
 					t.Errorf("a good event has used up %d attempts of its schedule, want at most 1", e.ScheduleAttempts)
-				}
-				if e.Attempts > 1 && !s.Directory().HasLevel(fsm.Level7) {
-					t.Errorf("a good event has %d attempts below level 7, want at most 1", e.Attempts)
 				}
 			}
 			s.down.Store(false)
 			s.delivered(breakerCooldown + AttemptTimeout)
 		}
 		play(t, fmt.Sprint(status), status, nil, script)
-		playAt(t, fsm.Level6, fmt.Sprint(status, " at level 6"), status, nil, script)
 	}
 	play(t, "short schedule", 503, func(s *fsm.Source) { s.RetryDelaysMs = []int64{1_000} }, func(_ *testing.T, s *scene) {
 		s.down.Store(true)

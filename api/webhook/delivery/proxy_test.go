@@ -183,12 +183,17 @@ func TestDeliveriesThroughAProxy(t *testing.T) {
 			e := o.waitAttempts(o.accept(s, "evt_1"), 1)
 			a := e.Kept[0]
 			var wantStatus uint16
+			var wantAnswer string // the reason why the destination's words are withheld
 			if c.failure == "" {
 				wantStatus = http.StatusConflict
+				wantAnswer = fsm.WithheldAllowedRange
+			}
+			if c.resolves {
+				wantAnswer = fsm.WithheldUnknownAddress
 			}
 			assert.Equal(t, "status code of the attempt", a.StatusCode, wantStatus)
 			assert.Equal(t, "error of the attempt", a.Error, c.failure)
-			assert.Equal(t, "stored answer", a.Answer, "")
+			assert.Equal(t, "stored answer", a.Answer, wantAnswer)
 			assert.Equal(t, "status of the event", e.StatusIn(o.Directory()), fsm.EventQueued)
 			mock.mu.Lock()
 			defer mock.mu.Unlock()

@@ -79,8 +79,8 @@ func TestDelivery(t *testing.T) {
 	assert.Equal(t, "status code of the attempt", e.Kept[0].StatusCode, 200)
 	assert.Equal(t, "error of the attempt", e.Kept[0].Error, "")
 	assert.Equal(t, "start of the attempt", e.Kept[0].StartedAtMs, noon2026)
-	assert.Equal(t, "form of the payload", e.Form, fsm.PayloadNone)
-	assert.Equal(t, "bytes of the payload", len(e.Payload), 0)
+	assert.Equal(t, "form of the payload", e.Form, fsm.PayloadWhole)
+	assert.NotEqual(t, "bytes of the payload", len(e.Payload), 0)
 	got := rc.got()
 	if len(got) != 1 {
 		t.Fatalf("requests = %d, want 1", len(got))
@@ -195,7 +195,9 @@ func TestRetryAfterPausesTheDestination(t *testing.T) {
 	w := start(t, o, nil)
 	first := o.accept(s, "evt_1")
 	e := o.waitAttempts(first, 1)
-	assert.Equal(t, "milliseconds until the next attempt", e.NextAtMs-noon2026, 600_000)
+	// The pause belongs to the destination. The event stays due, and keeps its retries.
+	assert.Equal(t, "time of the next attempt", e.NextAtMs, noon2026)
+	assert.Equal(t, "used attempts of the schedule", e.ScheduleAttempts, 0)
 	second := o.accept(s, "evt_2")
 	o.advance(599 * time.Second)
 	_, otherURL := newReceiver(t)
