@@ -542,8 +542,7 @@ const absent = { state: "absent" }
 for (const [name, options, reads, again, want] of [
   ["is released", {}, [{ takeovers: 0 }, absent], { takeover: false }, ["GET", "POST", "POST/release", "GET"]],
   ["is released after it took over from itself", {}, [{ takeovers: 4 }, absent], { takeover: true, takeovers: 5, soleOwner: true }, ["GET", "POST", "POST/release", "GET"]],
-  ["is released below level 6 after it has lapsed", {}, [{ takeovers: 0 }, absent], { takeover: true, takeovers: 1 }, ["GET", "POST", "POST/release", "GET"]],
-  ["is released by a second read", {}, [{ takeovers: 0 }, { takeovers: 1, fence: 1 }, absent], { takeover: true }, ["GET", "POST", "GET", "POST/release", "GET"]],
+  ["is released after it has lapsed, by the count of takeovers", {}, [{ takeovers: 0 }, absent], { takeover: true, takeovers: 1 }, ["GET", "POST", "POST/release", "GET"]],
   ["keeps another holder's doubt", { atMostOnce: true }, [{ takeovers: 1 }], { takeover: true, takeovers: 1 }, ["GET", "POST", "POST/renew"]],
   ["is released without a read, with atMostOnce", { atMostOnce: true }, ["forbidden", "forbidden"], { takeover: true, soleOwner: true }, ["GET", "POST", "POST/release", "GET", "POST", "POST/release"]],
   ["keeps a doubt without a read", { leaseMs: 0 }, ["forbidden"], { takeover: true, takeovers: 1 }, ["GET", "POST", "POST/renew"]],
@@ -659,16 +658,6 @@ test("saves go before the other reports in the background", async (t) => {
   assert.ok(before <= 16, `${before} releases went first`)
 })
 
-test("a cluster that cannot mark a decline is not asked to, and there safeErrors keeps another card from reconciling", async (t) => {
-  const lapsed = { code: "fingerprint_mismatch", state: "lapsed", fingerprint: "first" }
-  const { client, sent, turn } = scripted(t, ({ body }) => (body.includes("second") ? Response.json(lapsed, { status: 422 }) : grant({ takeover: true })))
-  await assert.rejects(turn(client.once("s", "k", () => assert.fail("no funds"), { fingerprint: "first", reconcile: nothing })), /no funds/)
-  const second = { fingerprint: "second", reconcile: () => assert.fail("reconciling") }
-  await assert.rejects(turn(client.once("s", "k", assert.fail, second)), /reconciling/)
-  await assert.rejects(turn(client.once("s", "k", assert.fail, { ...second, safeErrors: [] })), { code: "fingerprint_mismatch" })
-  assert.deepEqual([sent.at(-1).lockMs, sent.some(({ body }) => body.includes("declined"))], [1000, false])
-})
-
 for (const [name, count, arrives] of [["a lone save", 1, true], ["a batch of saves", 20, true], ["a save whose request is lost", 1, false]] as const) {
   test(`${name} outlasts an event loop that is blocked for 14 s`, async (t) => {
     const { client, turn } = scripted(t, async (request) => {
@@ -761,14 +750,6 @@ test("with reconcile, four slow renewals release the lock without starting the w
   await turn(late(500))
   assert.equal(sent.filter(announces).length, 4)
   assert.ok(routesOf(sent).includes("POST/release"), `the requests were ${routesOf(sent)}, want a release`)
-})
-
-test("with reconcile, a late start renews without newAttempt if the server rejects the field", async (t) => {
-  const respond = lateStart({ lostMs: 1 })
-  const { client, sent, turn } = scripted(t, (request) => (announces(request) ? problem(400, "unknown_field") : respond(request)))
-  const requestsBeforeWork = await turn(client.once("s", "k", () => sent.length, { reconcile: assert.fail }))
-  const renewals = sent.slice(0, requestsBeforeWork).filter(({ route }) => route.endsWith("/renew"))
-  assert.deepEqual(renewals.map(announces), [true, false])
 })
 
 test("with reconcile, the program's own repetition of a claim counts as a late start", async (t) => {

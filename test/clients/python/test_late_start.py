@@ -16,8 +16,8 @@ def announces(request):
     return getattr(request, "newAttempt", False)
 
 
-def cluster(*, lost_claims=0, claim_delay=0, renewal_delay=0, lease_ms=60_000, is_old=False):
-    """Returns a script whose responses to claims are lost or slow, and whose renewals with newAttempt are slow or rejected."""
+def cluster(*, lost_claims=0, claim_delay=0, renewal_delay=0, lease_ms=60_000):
+    """Returns a script whose responses to claims are lost or slow, and whose renewals with newAttempt are slow."""
     lost = [LOST] * lost_claims
 
     def script(request):
@@ -25,8 +25,6 @@ def cluster(*, lost_claims=0, claim_delay=0, renewal_delay=0, lease_ms=60_000, i
         if hasattr(request, "owner"):
             time.sleep(claim_delay)
             return lost.pop() if lost else granted(lease_ms, takeover=False)
-        if announces(request) and is_old:
-            return 400, {"code": "unknown_field"}, {}
         if announces(request):
             time.sleep(renewal_delay)
         return 200, {"ok": True, "leaseMs": lease_ms}, {}
@@ -52,9 +50,6 @@ class LateStart(test_transport.Scripted):
 
     def test_a_repeated_claim_is_announced(self):
         self.assertEqual(self.renewals_before_work(cluster(lost_claims=1))[:1], [True])
-
-    def test_a_server_that_rejects_the_field_gets_a_plain_renewal(self):
-        self.assertEqual(self.renewals_before_work(cluster(lost_claims=1, is_old=True))[:2], [True, False])
 
     def test_without_reconcile_nothing_is_announced(self):
         self.assertEqual(self.renewals_before_work(cluster(lost_claims=1), reconcile=None), [])

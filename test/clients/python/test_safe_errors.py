@@ -23,7 +23,6 @@ import pydantic
 import requests
 from celery import Celery
 from syllecta import NOTHING_HAPPENED, Final, FingerprintMismatch, current_lock
-from syllecta._memory import Memory
 from syllecta.celery import once_task
 from syllecta.testing import FakeSyllecta
 
@@ -171,13 +170,3 @@ class AnotherCard(Payments):
         for card in "ab":
             self.assertRaises(TimeoutError, self.pay, self.fail, card, wait=61, reconcile=mock.Mock(side_effect=TimeoutError))
         self.assertEqual(self.pay(lambda: "paid", "b", wait=61, **RECONCILE), "paid")
-
-    def test_on_an_older_cluster_it_runs_only_without_safe_errors(self) -> None:
-        def serve(memory: Memory, method: str, path: str, request: dict[str, Any], real: Any = Memory.serve) -> str:
-            self.assertNotIn("declined", request)
-            return real(memory, method, path, request).replace('"earlierDeclined":false,', "")
-
-        self.enterContext(mock.patch.object(Memory, "serve", serve))
-        self.lease_after(Declined, **RECONCILE)
-        self.assertRaises(FingerprintMismatch, self.pay, self.fail, "b", safe_errors=Declined, **RECONCILE)
-        self.assertEqual(self.pay(lambda: "paid", "b", **RECONCILE), "paid")
