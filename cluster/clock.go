@@ -9,9 +9,8 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// maxDrift is the fraction by which a leader's clock may run slower than this node's monotonic clock. There are two causes:
-// the clocks of machines run at different speeds, and a leader of an older release slows its clock by this fraction while
-// the wall clocks are behind.
+// maxDrift is the fraction by which a leader's clock may run slower than this node's monotonic clock, because the clocks of
+// machines run at different speeds.
 const maxDrift = 0.001
 
 // maxCarryDelay limits which replies of the leader may set a follower's clock back. If the round trip took longer, as with a

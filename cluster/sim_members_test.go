@@ -23,7 +23,7 @@ func (c *simCluster) newcomer(i int) *simNode {
 
 func joinRequestOf(s *simNode) JoinRequest {
 	return JoinRequest{
-		ClusterID: simClusterID, NodeID: s.id, DiskID: s.process.Load().handshake.diskID, RaftAddr: string(s.addr), Version: "v1",
+		ClusterID: simClusterID, NodeID: s.id, DiskID: s.process.Load().handshake.diskID, RaftAddr: string(s.addr),
 		Feature: fsm.FeatureLevel,
 	}
 }

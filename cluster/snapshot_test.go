@@ -39,10 +39,10 @@ func snapshottedDirOf(t *testing.T, kind string) (dir string, status Status, ids
 	return snapshottedDirWith(t, Config{LogStore: kind})
 }
 
-// portableDir is snapshottedDir at a feature level without checkpoints.
+// portableDir is snapshottedDir with portable snapshots instead of checkpoints.
 func portableDir(t *testing.T) string {
 	t.Helper()
-	dir, _, _ := snapshottedDirWith(t, Config{LogStore: *logStoreFlag, MaxFeatureLevel: 1})
+	dir, _, _ := snapshottedDirWith(t, Config{LogStore: *logStoreFlag, rowsInMemory: true})
 	return dir
 }
 

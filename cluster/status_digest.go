@@ -45,8 +45,7 @@ func (l *digestLog) before(index, digest uint64) {
 
 // withPresent appends the digest at a node's present index to its checkpoints.
 //
-// No index may appear twice, because outvoted counts each entry as a vote. That also holds for older releases, which get the
-// same list. They have only checkpoints of their own, so they ignore the present digest unless its index is a checkpoint.
+// No index may appear twice, because outvoted counts each entry as a vote.
 func withPresent(checkpoints []digestCheckpoint, present digestCheckpoint) []digestCheckpoint {
 	if slices.ContainsFunc(checkpoints, func(c digestCheckpoint) bool { return c.Index == present.Index }) {
 		return checkpoints

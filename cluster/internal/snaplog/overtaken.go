@@ -128,7 +128,7 @@ func (m *Meta) excludes(index, term uint64) bool {
 		return index <= m.Index
 	}
 	// A failed leader may leave an uncommitted entry, at whose index a later leader writes another entry. The first entry is
-	// then overruled. A leader of an older release sends such overruled entries if they lie before a gap in its log,
+	// then overruled. A log that an older release wrote may have such entries before a gap, and a leader may send them
 	// although it has not diverged from an ordinary snapshot. So an entry of an earlier term proves a divergence only if the
 	// snapshot is a restored one.
 	return m.Restored && term < m.Term && index >= m.Index

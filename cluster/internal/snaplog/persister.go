@@ -36,8 +36,8 @@ type Persister struct {
 // Capture captures the state of m. Nothing else may use m during the call.
 //
 // The snapshot is normally a checkpoint, which keeps results and events in separate files. Capture makes a portable snapshot
-// instead, with the whole state in one file, in three cases: the parameter rows is nil, older releases may need to read the
-// snapshot, or the file system has no hard links.
+// instead, with the whole state in one file, in three cases: the parameter rows is nil, the state is still below feature
+// level 5 because the node is replaying an old log, or the file system has no hard links.
 func (s *Store) Capture(m *fsm.Machine, rows *snapstore.Rows) (*Persister, error) {
 	if rows == nil || !m.Directory().HasLevel(fsm.Level5) || !s.files.CanLink() {
 		return &Persister{captured: m.Snapshot()}, nil
