@@ -24,6 +24,7 @@ var (
 	current = newBuild("current", func() (string, error) { return "../..", nil })
 	// released is the last release whose pods advertised their names to Raft.
 	released = newBuild("released", testcluster.ReleaseOf("0.7.0").Source)
+	last     = newBuild("last", testcluster.LastRelease().Source)
 )
 
 func newBuild(name string, source func() (string, error)) *build {

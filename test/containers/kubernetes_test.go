@@ -83,18 +83,45 @@ func TestKubernetesStartAndRestart(t *testing.T) {
 	jobs.checkResults()
 }
 
-func TestKubernetesUpgradeOfARelease(t *testing.T) {
+// beginRollout gives the newest pod today's image, and waits until that pod says why it cannot serve.
+func (l *lab) beginRollout() {
+	l.t.Helper()
+	l.install(current)
+	l.sh("kubectl set image statefulset/syllecta syllecta=" + current.image())
+	l.await("kubectl logs syllecta-2", "stop all nodes")
+}
+
+func TestKubernetesUpgradeThroughTheLastRelease(t *testing.T) {
 	testcluster.Nightly(t)
 	t.Parallel()
 	l := newLab(t, 3)
 	jobs := l.startTraffic(l.start(released), client.WithoutRetries())
-	before := l.podIDs("")
 	l.sh("rm syllecta.yaml kustomization.yaml") // the release's page wrote neither
-	l.install(current)
-	l.sh(l.recipe("Upgrade the cluster")[0])
+	l.beginRollout()
+	l.sh("kubectl rollout undo statefulset/syllecta; kubectl delete pod/syllecta-2")
+	for _, b := range []*build{last, current} {
+		before := l.podIDs("")
+		l.install(b)
+		l.sh(l.recipe("Upgrade the cluster")[0])
+		l.checkReplaced(before)
+		l.awaitVoters(3)
+	}
+	jobs.stop()
+	jobs.checkResults()
+}
+
+func TestKubernetesUpgradeWithAStop(t *testing.T) {
+	testcluster.Nightly(t)
+	t.Parallel()
+	l := newLab(t, 3)
+	jobs := l.startTraffic(l.start(released), client.WithoutRetries())
+	l.sh("rm syllecta.yaml kustomization.yaml") // the release's page wrote neither
+	l.beginRollout()
+	jobs.stop()
+	before := l.podIDs("")
+	l.follow("Upgrade from an older release")
 	l.checkReplaced(before)
 	l.awaitVoters(3)
-	jobs.stop()
 	jobs.checkResults()
 }
 

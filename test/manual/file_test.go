@@ -132,12 +132,12 @@ func TestMachinesRotations(t *testing.T) {
 	s.sh(operator, "cd drill; "+upWithFile+" "+threeLogins+"; cmp tls/admin-token ../first/admin-token; cmp tls/kek ../first/kek")
 }
 
-// TestMachinesFileOfARelease imports a cluster that 0.7.0 has made, upgrades it, goes back, and upgrades it for good.
-func TestMachinesFileOfARelease(t *testing.T) {
+// TestMachinesFileIsImported writes the file for a cluster that has none, and whose settings were changed by hand.
+func TestMachinesFileIsImported(t *testing.T) {
 	testcluster.Nightly(t)
 	s := newSite(t, threeMachines...)
-	old := s.download(firstUpPackage)
-	s.sh(operator, "dpkg-deb -x "+old+" old; old/usr/bin/syllecta cluster up --package "+old+" "+threeLogins)
+	s.sh(operator, upWithPackage+threeLogins+"; rm cluster.toml")
+	s.onEach(threeMachines, "rm /etc/syllecta/cluster.toml; echo 'bootstrap_expect = 3' >> "+siteSettings)
 	s.onEach(threeMachines, `printf 'SYLLECTA_DEFAULT_TTL_SECONDS=7d\nAWS_SHARED_CREDENTIALS_FILE=/etc/syllecta/aws\nOTHER=1\n' > /etc/default/syllecta
 		echo '[default]' > /etc/syllecta/aws; echo 'callback_proxy = "http://me:hunter2@node9:3128"' >> `+siteSettings+`
 		systemctl restart syllecta`)
@@ -146,7 +146,7 @@ func TestMachinesFileOfARelease(t *testing.T) {
 
 	before := s.onEach(threeMachines, showProcess+showSums)
 	s.refuses(operator, upWithFile, "cluster up USER@HOST1 USER@HOST2 USER@HOST3")
-	s.contains(s.sh(operator, "echo 'max_feature_level = 7' > tls/syllecta.toml; "+upWithFile+" "+threeLogins+"; rm tls/syllecta.toml"),
+	s.contains(s.sh(operator, "echo 'max_feature_level = 11' > tls/syllecta.toml; "+upWithFile+" "+threeLogins+"; rm tls/syllecta.toml"),
 		"ignore its max_feature_level", "would bootstrap an empty cluster", "keeps OTHER")
 	file := s.sh(operator, "cat cluster.toml")
 	s.contains(file, `default_ttl_seconds = "7d"`, `AWS_SHARED_CREDENTIALS_FILE = "tls/aws"`, "ssh = \"admin@node2\"\nlog_level = \"warn\"")
@@ -154,20 +154,12 @@ func TestMachinesFileOfARelease(t *testing.T) {
 		t.Fatalf("the import has changed a node, or has a password; before:\n%s\nafter:\n%s", before, after)
 	}
 
-	raises := fmt.Sprint("raises the feature level from 7 to ", fsm.FeatureLevel)
-	s.contains(s.sh(operator, upWithPackage+"--dry-run"), raises)
-	s.refuses(operator, "echo 'max_feature_level = 7' >> cluster.toml; "+upWithPackage+threeLogins, "run the command without host arguments")
-	s.sh(operator, upWithPackage+" 2>&1 | tee out; ! grep -E 'hunter2|raises' out")
+	s.sh(operator, upWithFile+" 2>&1 | tee out; ! grep hunter2 out")
 	s.onEach(threeMachines, "! grep ^bootstrap "+siteSettings)
-	s.sh("node1", `syllecta version | grep -F 0.17.0; syllecta cluster status --json | grep '"version":"0.17.0","featureLevel":7,"role"'`)
-	s.sh(operator, upWithFile+" --package "+old)
-	s.onEach(threeMachines, "syllecta version | grep -F 0.7.0")
 
 	// A colleague who has neither the directory nor the file upgrades.
-	s.sh(operator, "mkdir colleague; cd colleague; syllecta cluster up --package ../syllecta.deb "+threeLogins+"; cmp cluster.toml ../cluster.toml")
-	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithFile), raises)
-	s.await("node1", fmt.Sprintf(`syllecta cluster status --json | grep '"featureLevel":%d,"role"'`, fsm.FeatureLevel))
-	s.refuses(operator, upWithFile+" --package "+old, fmt.Sprint("at feature level ", fsm.FeatureLevel))
+	s.sh(operator, "mkdir colleague; cd colleague; syllecta cluster up --package ../"+s.download(nextPackage)+" "+threeLogins+
+		"; cmp cluster.toml ../cluster.toml")
 	stop()
 }
 

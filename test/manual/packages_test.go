@@ -24,8 +24,8 @@ const (
 	nextPackage = "syllecta-next.deb"
 	// releasedPackage is that of release.
 	releasedPackage = "syllecta-0.6.0.deb"
-	// firstUpPackage is that of 0.7.0, the first release with cluster up.
-	firstUpPackage = "syllecta-0.7.0.deb"
+	// tooOldPackage is that of the newest release that cannot share a cluster with today's nodes.
+	tooOldPackage = "syllecta-0.15.0.deb"
 	// lastPackage is that of the last release.
 	lastPackage = "syllecta-last.deb"
 )
@@ -57,7 +57,7 @@ var (
 		currentPackage:  buildCurrent,
 		nextPackage:     buildNext,
 		releasedPackage: builderOf(release),
-		firstUpPackage:  builderOf(testcluster.ReleaseOf("0.7.0")),
+		tooOldPackage:   builderOf(testcluster.ReleaseOf("0.15.0")),
 		lastPackage:     builderOf(testcluster.LastRelease()),
 	}
 )

@@ -37,7 +37,7 @@ func TestTasksOfACluster(t *testing.T) {
 	s.sh("node1", `grep -q 'alert: SyllectaDiskLow' syllecta-alerts.yml; grep -q '"panels"' syllecta-dashboard.json`)
 
 	s.sh(operator, "mv -f "+s.download(nextPackage)+" "+currentPackage)
-	openTask(s, "upgrade.md").run()
+	openTask(s, "upgrade.md").without(withAStop).without(throughLastRelease).run()
 	for _, machine := range threeMachines {
 		s.sh(operator, "test $(ssh "+machine+" dpkg-query --show syllecta | cut -f 2) = $(dpkg-deb --field syllecta.deb Version)")
 		s.wantInstalledProgram(machine)

@@ -41,8 +41,7 @@ type Facts struct {
 	// Names are the host names and IP addresses in the node's HTTP certificate, if the cluster's CA has signed that
 	// certificate.
 	Names []string `json:"names"`
-	// FeatureLevel is the highest feature level of the binary that has made the survey. It is 0 for release 0.7.0, which
-	// does not report it.
+	// FeatureLevel is the highest feature level of the binary that has made the survey.
 	FeatureLevel uint32 `json:"featureLevel"`
 }
 

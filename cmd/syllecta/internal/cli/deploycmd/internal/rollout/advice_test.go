@@ -276,7 +276,8 @@ func TestWrongClockCausesNoSuddenRotation(t *testing.T) {
 // Without a CA anywhere, --renew would create a cluster, although the operator has probably named the wrong machines.
 func TestRenewCreatesNoCluster(t *testing.T) {
 	t.Parallel()
-	s := survey{Request: Request{Renew: true, Hosts: []*Host{{ID: "a", Login: "a", Address: "a"}}}, dir: directoryState{root: "tls"}}
+	empty := &Host{ID: "a", Login: "a", Address: "a", packages: packageVersions{After: lastVersion}}
+	s := survey{Request: Request{Renew: true, Hosts: []*Host{empty}}, dir: directoryState{root: "tls"}}
 
 	_, err := planUp(s)
 

@@ -65,6 +65,8 @@ type packageVersions struct {
 	Offered, Installed string
 	Outdated           bool
 	GoesBack           bool // the offered package is the older one
+	// Before and After are the versions of the machine's binary before and after the run. Before is "" without a binary.
+	Before, After string
 }
 
 // configuration holds a machine's unit, settings and files, as they were last read.

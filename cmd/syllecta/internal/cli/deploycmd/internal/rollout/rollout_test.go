@@ -49,6 +49,7 @@ func installedHost(t *testing.T, id, address, unit string, files map[string]stri
 	}
 	h := &Host{ID: id, Login: address, Address: address, hasData: true}
 	h.Facts = machine.Facts{SetUp: true, URL: "https://" + address + ":4000", At: machine.AddressesOf(address)}
+	h.packages = packageVersions{Before: lastVersion, After: lastVersion}
 	h.unit = packagedUnit + unit
 	h.files = map[string][]byte{service.ConfigFile: text, service.VariablesFile: nil, upgradedPath: nil}
 	for name := range machine.SettingFor {

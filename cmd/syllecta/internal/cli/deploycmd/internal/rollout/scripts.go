@@ -50,7 +50,7 @@ head -c $size >"$deb" || fail "cannot store the package in /var/lib"
 
 // surveyWithPackage inspects the machine by running `syllecta install --survey`. It uses the binary from the package,
 // because the machine may have no binary yet, or an old binary that lacks `syllecta install`.
-const surveyWithPackage = receivePackage + `
+const surveyWithPackage = receivePackage + findPresent + `
 name=$(dpkg-deb -f "$deb" Package) version=$(dpkg-deb -f "$deb" Version) arch=$(dpkg-deb -f "$deb" Architecture)
 [ "$name" = syllecta ] || fail "the package is $name, not syllecta"
 [ "$arch" = "$(dpkg --print-architecture)" ] || fail "the package is for $arch, and the machine needs $(dpkg --print-architecture)"
@@ -63,13 +63,18 @@ const useUnpacked = `
 dpkg-deb -x "$deb" "$dir/files"
 PATH=$dir/files/usr/bin:$PATH`
 
-const surveyInstalled = preamble + `
+const surveyInstalled = preamble + findPresent + `
 command -v syllecta >/dev/null || fail "syllecta is not installed; specify a Debian package with --package"
 outdated=false back=false version= installed=` + surveyScript
 
+// findPresent notes the version of the machine's own binary, before a package's binary comes first on the PATH.
+const findPresent = `
+binary_version() { syllecta version 2>/dev/null | cut -d" " -f2; }
+present=$(binary_version)`
+
 const surveyScript = `
-syllecta --help | grep -q "^ *install " || fail "syllecta 0.7.0 or later is required; specify a newer package with --package"
-echo "{\"outdated\":$outdated,\"goesBack\":$back,\"offered\":\"$version\",\"installed\":\"$installed\"}"
+echo "{\"outdated\":$outdated,\"goesBack\":$back,\"offered\":\"$version\",\"installed\":\"$installed\",` +
+	`\"before\":\"$present\",\"after\":\"$(binary_version)\"}"
 syllecta install --survey`
 
 const surveyAgain = `

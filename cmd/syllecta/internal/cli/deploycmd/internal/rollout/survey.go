@@ -71,6 +71,9 @@ func (s *survey) checkMachines() error {
 	if s.failure != nil {
 		return s.failure
 	}
+	if err := s.checkReleases(); err != nil {
+		return cli.Fail(cli.ExitConflict, err)
+	}
 	if err := s.checkIdentities(); err != nil {
 		return cli.Fail(cli.ExitConflict, err)
 	}

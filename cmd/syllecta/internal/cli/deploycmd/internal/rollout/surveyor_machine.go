@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/deploycmd/internal/machine"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
 )
@@ -20,12 +21,15 @@ func receiveSurvey(s *survey, running *session) error {
 	if err := running.receive(&h.packages); err != nil {
 		return err
 	}
+	h.outdated = h.packages.Outdated
+	if cluster.IsTooOld(h.packages.After) {
+		return nil // that binary may be unable to make a survey, and checkReleases rejects the run
+	}
 	if h.packages.GoesBack && !s.applies {
 		return fmt.Errorf("%s: the package has version %s, and the machine has the newer %s; "+
 			"to downgrade, run the command without host arguments",
 			h.Login, h.packages.Offered, h.packages.Installed)
 	}
-	h.outdated = h.packages.Outdated
 	h.Facts = machine.Facts{}
 	err := running.receive(&h.Facts)
 	h.wasServing = h.Serving

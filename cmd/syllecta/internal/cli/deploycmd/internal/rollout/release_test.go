@@ -1,0 +1,66 @@
+package rollout
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/internal/assert"
+	"github.com/syllecta/syllecta/test/testcluster"
+)
+
+// lastVersion is the oldest version that the commands work with.
+var lastVersion = testcluster.LastRelease().Version()
+
+func TestOlderReleases(t *testing.T) {
+	t.Parallel()
+	const old, current = "0.15.0", "0.17.0"
+	const steps = cluster.UpgradeSteps
+	peer := func(version string, reachable bool) []types.Node {
+		return []types.Node{{ID: "b", Reachable: reachable, NodeReport: &types.NodeReport{Version: version}}}
+	}
+	for name, c := range map[string]struct {
+		before, after string
+		serving       bool
+		others        []types.Node
+		want          []string // parts of the error
+	}{
+		"a rolling upgrade":            {lastVersion, current, true, peer(lastVersion, true), nil},
+		"a rollback":                   {current, lastVersion, true, nil, nil},
+		"a new machine":                {"", current, false, nil, nil},
+		"a stopped old node":           {old, current, false, nil, nil},
+		"a stopped old peer":           {lastVersion, current, true, peer(old, false), nil},
+		"a running old node":           {old, current, true, nil, []string{"a has version 0.15.0", steps}},
+		"a running node of no version": {"", current, true, nil, []string{steps}},
+		"an old peer that is unnamed":  {lastVersion, current, true, peer(old, true), []string{"b has version 0.15.0", steps}},
+		"an old node without package":  {old, old, false, nil, []string{"a has version 0.15.0", steps}},
+		"an old package":               {current, old, true, nil, []string{"the package has version 0.15.0"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := memberA(t, "", nil)
+			h.packages = packageVersions{Before: c.before, After: c.after}
+			h.outdated = c.before != c.after
+			h.wasServing = c.serving
+			s := survey{Request: Request{Hosts: []*Host{h}}, view: &types.Cluster{Nodes: c.others}}
+			if err := s.checkMachines(); c.want == nil {
+				assert.Must(t, err)
+			} else {
+				assert.ErrorContains(t, err, c.want...)
+			}
+		})
+	}
+}
+
+func TestUpgradeWithAPinnedLevel(t *testing.T) {
+	t.Parallel()
+	review := func(limit int) error {
+		h := memberA(t, "", map[string]string{copyPath: nodeA})
+		h.outdated = true
+		p, _ := newPlan(t, nodeA+fmt.Sprint("max_feature_level = ", limit), h)
+		assert.Must(t, readInputs(t.Context(), p, h))
+		return p.review()
+	}
+	assert.Must(t, review(0), review(11))
+	assert.ErrorContains(t, review(10), "a: max_feature_level is 10", "set max_feature_level to 11 or remove it")
+}
