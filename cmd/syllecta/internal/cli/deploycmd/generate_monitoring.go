@@ -11,10 +11,7 @@ func newGeneratePrometheusRules(t *cli.Terminal, r Release) *cobra.Command {
 		Use:   "prometheus-rules",
 		Short: "Print the Prometheus alerting rules",
 		Long: `Print the Prometheus alerting rules. Add the file to rule_files in your Prometheus configuration,
-and scrape /metrics on all nodes, with one job per cluster.
-
-Most alerts rely on warning metrics that require version 0.10.0 or later, so upgrade all nodes
-first.`,
+and scrape /metrics on all nodes, with one job per cluster.`,
 		Example: `  syllecta generate prometheus-rules > /etc/prometheus/syllecta-alerts.yml`,
 		RunE:    cli.Verb(func(*cobra.Command, []string) error { return t.PrintText(r.Alerts) }),
 	}
