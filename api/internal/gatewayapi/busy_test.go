@@ -13,13 +13,6 @@ import (
 
 const billingPath = fannedSource + "/destinations/billing"
 
-// newBusyGateway is newUnmatchedGateway at level 7.
-func newBusyGateway(t *testing.T, unmatched int) *apitest.Gateway {
-	g := newUnmatchedGateway(t, unmatched)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level7, Version: "0.7.0"})
-	return g
-}
-
 // wantBilled checks the provider's ids of the events of the destination billing, in their order.
 func wantBilled(t *testing.T, g *apitest.Gateway, want string) {
 	t.Helper()
@@ -62,7 +55,7 @@ func TestFilterThatChangesMeanwhileLetsNothingThrough(t *testing.T) {
 	} {
 		for _, filter := range []string{`{}`, `{"/id":["*0"]}`} {
 			t.Run(name+" "+filter, func(t *testing.T) {
-				g := newBusyGateway(t, 2)
+				g := newUnmatchedGateway(t, 2)
 				apitest.Ask[types.Destination](t, g, "PATCH", billingPath, `{"eventTypes":["*"],"filter":`+filter+`}`)
 				next := *g.Node.Directory().SourceByID(2)
 				next.Filter = fsm.Filter{ID: 7, Fields: []fsm.FieldFilter{{Pointer: "/id", Values: []string{"*1"}}}}
@@ -76,7 +69,7 @@ func TestFilterThatChangesMeanwhileLetsNothingThrough(t *testing.T) {
 
 func TestFirstDestinationsFilterChangesMeanwhile(t *testing.T) {
 	t.Parallel()
-	g := newBusyGateway(t, 0)
+	g := newUnmatchedGateway(t, 0)
 	next := *g.Node.Directory().SourceByID(1)
 	next.Filter = fsm.Filter{ID: 7, Fields: []fsm.FieldFilter{{Pointer: "/id", Values: []string{"other"}}}}
 	g.Node.Rivals = []fsm.Command{fsm.PutSource{Source: next, IfRevision: next.Revision}}
@@ -88,7 +81,7 @@ func TestFirstDestinationsFilterChangesMeanwhile(t *testing.T) {
 
 func TestReplayToDestinationGoesFromOldToNew(t *testing.T) {
 	t.Parallel()
-	g := newBusyGateway(t, 0)
+	g := newUnmatchedGateway(t, 0)
 	var ids []string
 	for i := range 70 { // a page copies 64 MiB
 		ids = append(ids, fmt.Sprint(i))
@@ -103,7 +96,7 @@ func TestReplayToDestinationGoesFromOldToNew(t *testing.T) {
 
 func TestDestinationGetsWhatItLacks(t *testing.T) {
 	t.Parallel()
-	g := newBusyGateway(t, 3)
+	g := newUnmatchedGateway(t, 3)
 	apitest.Ask[types.Destination](t, g, "PATCH", billingPath, `{"eventTypes":["*"]}`)
 	apitest.Ask[types.ReplayedEvents](t, g, "POST", "/v1/replays", `{"toDestination":"billing","limit":1}`) // a limit selects the newest
 	for _, want := range []int64{2, 0} {
@@ -117,7 +110,7 @@ func TestDestinationGetsWhatItLacks(t *testing.T) {
 
 func TestSearchForMissingWebhooksEndsItsPage(t *testing.T) {
 	t.Parallel()
-	g := newBusyGateway(t, 0)
+	g := newUnmatchedGateway(t, 0)
 	apitest.Ask[types.Destination](t, g, "PATCH", billingPath, `{"eventTypes":["*"]}`)
 	for i := range 4_001 {
 		g.Node.Apply(fsm.AcceptEvent{Tenant: 1, Source: 1, Nonce: 1, ProviderID: fmt.Sprint(i), Type: "order.made", Payload: []byte("x")})
@@ -130,7 +123,7 @@ func TestSearchForMissingWebhooksEndsItsPage(t *testing.T) {
 func TestDestinationWithTrafficIsRemovedByForce(t *testing.T) {
 	t.Parallel()
 	const backlog = fsm.MaxEventsPerCommand + 1
-	g := newBusyGateway(t, 0)
+	g := newUnmatchedGateway(t, 0)
 	invoice := func(i int) fsm.Command {
 		return fsm.AcceptEvent{Tenant: 1, Source: 1, Nonce: 1, ProviderID: fmt.Sprint(i), Type: "invoice.paid", Payload: []byte("x")}
 	}
@@ -150,7 +143,7 @@ func TestDestinationWithTrafficIsRemovedByForce(t *testing.T) {
 
 func TestResendIsADuplicateAfterItsDestinationIsRemoved(t *testing.T) {
 	t.Parallel()
-	g, body := newBusyGateway(t, 0), apitest.StripeEvent("evt_1", "invoice.paid")
+	g, body := newUnmatchedGateway(t, 0), apitest.StripeEvent("evt_1", "invoice.paid")
 	g.Post(t, apitest.StripeRoute, body)
 	deliver(g, g.Events()[0])
 	apitest.Ask[types.Done](t, g, "DELETE", billingPath, "")

@@ -19,7 +19,6 @@ const fannedSource = "/v1/sources/src_stripe_default"
 // newFannedGateway has a source whose first destination takes order.*, and whose destination billing takes invoice.*.
 func newFannedGateway(t *testing.T) *apitest.Gateway {
 	g := apitest.NewGateway(t, nil)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"eventTypes":["order.*"]}`)
 	apitest.Ask[types.Destination](t, g, "POST", fannedSource+"/destinations", `{"name":"billing","callbackUrl":"https://b.example","eventTypes":[" invoice.* "]}`)
 	return g

@@ -152,7 +152,6 @@ func TestErasureCountsAnUndeliveredResend(t *testing.T) {
 func TestErasureDoesNotCountAnotherWebhookWithTheSameID(t *testing.T) {
 	t.Parallel()
 	g := newLateGateway(t)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level7, Version: "0.7.0"})
 	apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"dedupe":"off"}`)
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_0", "invoice.sent"))
 	for _, e := range g.Events() {

@@ -34,8 +34,7 @@ func deliverRedacted(t *testing.T, n *apitest.EventNode, id, payload string) {
 	assert.MustEqual(t, "the stored form", delivered.Form, fsm.PayloadPartial)
 }
 
-// TestSearchCountsRedactedEvents also checks that the note is unchanged, because an older command prints the first note of any
-// page as the reason for unreadable payloads.
+// TestSearchCountsRedactedEvents also checks that the note is unchanged, because it gives the reason for unreadable payloads.
 func TestSearchCountsRedactedEvents(t *testing.T) {
 	t.Parallel()
 	n := newPayloadNode(t, `{"email":"ann@example.com","note":"[redacted]"}`)
@@ -53,7 +52,6 @@ func TestSearchCountsRedactedEvents(t *testing.T) {
 	assert.Equal(t, "the count if it removed an address", page("").Redacted, 1)
 	assert.Equal(t, "the note", page("").Note, before.Note)
 
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
 	assert.Equal(t, "the count for a redacted header", page("&header=X-User").Redacted, 2)
 	assert.Equal(t, "the count for a complete header", page("&header=X-Shop").Redacted, 0)
 }

@@ -224,7 +224,6 @@ func TestSearchPageKeepsItsMatches(t *testing.T) {
 func TestSearchALargePayload(t *testing.T) {
 	t.Parallel()
 	n := newPayloadNode(t, `{"order":"order-48200"}`)
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	large := []byte(`[` + strings.Repeat(" ", webhook.MaxLargeBytes) + `"order-48200"]`)
 	plain, err := webhook.EncodeCompressed(webhook.Stored{Payload: large}, large)
 	if err != nil || !webhook.IsOversize(plain) {
@@ -240,7 +239,7 @@ func TestSearchALargePayload(t *testing.T) {
 	}
 }
 
-// TestSearchesShareARateLimit, which leaves the lists of earlier releases and the rest of the Backoffice's search alone.
+// TestSearchesShareARateLimit, which leaves the lists and the rest of the Backoffice's search alone.
 func TestSearchesShareARateLimit(t *testing.T) {
 	t.Parallel()
 	n := apitest.NewSearchedNode(t)

@@ -253,7 +253,7 @@ func TestEventsThroughAFollower(t *testing.T) {
 				s := apitest.PutSource(p.Leader, 1, "src_s", "stripe", "default", nil)
 				e := p.Leader.Report(p.Leader.Accept(s, "s1", "t"), fsm.Attempt{StatusCode: 500}, fsm.DeliveryFailed)
 				if strings.HasSuffix(c.path, "/forget") {
-					p.Leader.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"}, fsm.IgnoreEvents{Tenant: 1, Events: []fsm.EventID{e.ID}})
+					p.Leader.Apply(fsm.IgnoreEvents{Tenant: 1, Events: []fsm.EventID{e.ID}})
 				}
 				target := "/v1" + asWhom + strings.Replace(c.path, "EVENT", e.ID.String(), 1)
 				credentials := apitest.AsTenant(p.Key)

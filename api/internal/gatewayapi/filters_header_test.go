@@ -20,7 +20,6 @@ func postOfShop(t *testing.T, g *apitest.Gateway, id, shop string) {
 func TestFilterAndOrderNameAHeader(t *testing.T) {
 	t.Parallel()
 	g := newFannedGateway(t)
-	raiseTo(g, fsm.Level9)
 	g.Node.Apply(fsm.UpdateTenant{Tenant: 1, SetPayloadPolicy: true, PayloadPolicy: fsm.PayloadReplayWindow})
 	apitest.Ask[types.Source](t, g, "PATCH", fannedSource, `{"orderBy":"header:X-Shop"}`)
 	apitest.Ask[types.Destination](t, g, "PATCH", filteredBilling, `{"filter":{"header:x-shop":["a.*"]}}`)
@@ -41,7 +40,6 @@ func TestFilterAndOrderNameAHeader(t *testing.T) {
 func TestSearchNamesAHeader(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	raiseTo(g, fsm.Level9)
 	postOfShop(t, g, "one", "a.example")
 	postOfShop(t, g, "two", "b.example")
 	for query, want := range map[string]string{

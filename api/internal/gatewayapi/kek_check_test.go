@@ -36,8 +36,8 @@ func TestKEKsOfABackup(t *testing.T) {
 		"none":         {envelope.NewVault(nil), reported("old"), "n1 has no key;", "n1 " + lacks + ": it needs old, and has none", 1},
 		"same id":      {vaultOf(t, key("old", "b")), reported("old"), "n1 has old, but it is a different key with the same id;", "", 1},
 		"another node": {right, reported("new"), "n2 has new; webhooks will fail", "n2 " + lacks + ": it needs old, and has new", 0},
-		"older node":   {right, cluster.KEKFacts{}, "n2 has not reported its keys; check that the key is in the --kek-file of n2", "", 0},
-		"wrong, and an older node": {vaultOf(t, key("new", "b")), cluster.KEKFacts{},
+		"silent node":  {right, cluster.KEKFacts{}, "n2 has not reported its keys; check that the key is in the --kek-file of n2", "", 0},
+		"wrong, and a silent node": {vaultOf(t, key("new", "b")), cluster.KEKFacts{},
 			"n1 has new, n2 has not reported its keys; webhooks will fail", "n1 " + lacks, 1},
 	} {
 		n, _ := fakenode.New(t, "n1")

@@ -14,12 +14,11 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// TestBodiesOfOneMiBAreShownUnasked: programs for 0.5.0 do not know large=true.
+// TestBodiesOfOneMiBAreShownUnasked: only a larger body needs large=true.
 func TestBodiesOfOneMiBAreShownUnasked(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	g.Node.Apply(apitest.ToCompressingLevel)
 	g.AddSource(t, fsm.Source{Provider: "stripe", Name: "raw", Raw: true}, apitest.Secret)
 	const head, tail = `{"id":"e","type":"x","a":"`, `"}`
 	for i, body := range []string{

@@ -26,7 +26,6 @@ func TestReplayEndsAPause(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := apitest.NewGateway(t, nil)
-			raiseTo(g, fsm.Level8)
 			g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_1", "charge.succeeded"))
 			e, untilMs := g.Events()[0], g.Node.NowMs+86_400_000
 			g.Server.Gateway.Destination = func(*fsm.Source) delivery.DestinationState {
@@ -66,7 +65,6 @@ func TestReplayDuringAPauseSendsThatEvent(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			g := apitest.NewGateway(t, nil)
-			raiseTo(g, fsm.Level8)
 			g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_failed", "charge.succeeded"))
 			g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_new", "charge.succeeded"))
 			failed := g.Events()[0].ID
@@ -86,7 +84,6 @@ func TestReplayDuringAPauseSendsThatEvent(t *testing.T) {
 func TestPauseAfterFailuresDelaysOnlyRetries(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	raiseTo(g, fsm.Level8)
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_failed", "charge.succeeded"))
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_new", "charge.succeeded"))
 	g.Node.Apply(fsm.ReportAttempt{Tenant: 1, Event: g.Events()[0].ID, Number: 1, Result: fsm.DeliveryRetry})

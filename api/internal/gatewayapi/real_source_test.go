@@ -11,7 +11,6 @@ import (
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
-	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
@@ -27,7 +26,6 @@ func TestSecretsOnARealNode(t *testing.T) {
 	s := apitest.NewServer(t, nil, func(c *api.Config) { c.Vault = vault })
 	s.Attach(n)
 	c, _ := apitest.NewClient(t, s)
-	testcluster.Eventually(t, "feature level 5", func() bool { return n.Directory().HasLevel(fsm.Level5) })
 
 	status, body := c.Do("POST", apitest.SourcesPath, `{"provider":"stripe","callbackUrl":"https://a.example/","headers":{"A":"canary"},"secrets":["`+apitest.StripeKey+`"]}`, c.Key)
 	_, signing, made := strings.Cut(body, `"signingSecret":"whsec_`)

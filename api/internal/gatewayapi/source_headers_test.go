@@ -11,7 +11,6 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
-	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
 )
 
@@ -32,7 +31,6 @@ func TestHeadersAndTimeout(t *testing.T) {
 		t.Run(of, func(t *testing.T) {
 			t.Parallel()
 			n, key := fakenode.New(t, "n1")
-			n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 			lines, _ := kekLines(2)
 			with := func(lines ...string) *apitest.Server {
 				return apitest.NewServer(t, n, func(c *api.Config) { c.Vault = vaultOf(t, lines...) })
@@ -106,7 +104,6 @@ func TestWrongHeadersAndTimeouts(t *testing.T) {
 func TestHeaderForms(t *testing.T) {
 	t.Parallel()
 	n, key := fakenode.New(t, "n1")
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	s := apitest.NewSourceServer(t, n)
 	b := apitest.SignedIn(t, s, key)
 	b.Submit(apitest.SourcePages+"/new?provider=paddle", "secret=pdl_0123456789&callbackUrl=https://a.example/&headers=X-Key:+canary1", 200)
@@ -137,7 +134,6 @@ func TestHeaderForms(t *testing.T) {
 func TestEqualHeadersKeepTheirCiphertext(t *testing.T) {
 	t.Parallel()
 	n, s, key := newSourceNode(t)
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	sealed := func(headers string) string {
 		w := apitest.Call(t, s, "PATCH", apitest.SourcesPath+"/src_1", `{"callbackUrl":"https://a.example/","headers":`+headers+`}`, apitest.AsTenant(key))
 		apitest.MustHaveStatus(t, "setting the headers "+headers, w, 200)

@@ -134,7 +134,7 @@ func onlyRefusal(t *testing.T, g *apitest.Gateway) types.Refusal {
 	return all[0]
 }
 
-// hmacMistakes have the reasons that release 0.10.0 reports.
+// hmacMistakes are wrong options of a source, with the refusal that each causes.
 var hmacMistakes = []struct {
 	sender                        hmacSender
 	mistake, reason, option, text string

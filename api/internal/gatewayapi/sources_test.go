@@ -267,7 +267,6 @@ func shortBody(s string) string { return s[:min(len(s), 200)] }
 func TestEveryProviderCanBeASource(t *testing.T) {
 	t.Parallel()
 	n, key := fakenode.New(t, "n1")
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	s := apitest.NewSourceServer(t, n)
 	for _, name := range gatewayapi.ProviderNames() {
 		made := apitest.MakeSource(t, s, key, `{"provider":"`+name+`","options":{"webhookId":"1","notificationUrl":"https://in.example/"}}`)

@@ -35,7 +35,6 @@ func postStatuses(t *testing.T, g *apitest.Gateway, events, sharedBytes int, sec
 func TestOnlyLargeBatchesWaitForEachOther(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, func(c *api.Config) { c.RequestTimeout = time.Second })
-	raiseTo(g, fsm.Level8)
 	g.AddSource(t, fsm.Source{Provider: "meta", Name: "default", CallbackURL: "https://a.example"}, metaSecret+"|token")
 	slots := gatewayapi.BatchSlots(g.Server.Gateway)
 	slots.Add(1, 8) // the tenant's half

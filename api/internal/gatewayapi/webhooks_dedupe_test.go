@@ -25,10 +25,6 @@ const (
 	closed      = `{"id":7,"type":"ticket.closed"}`
 )
 
-func raiseTo(g *apitest.Gateway, level uint32) {
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: level, Version: fmt.Sprintf("0.%d.0", level)})
-}
-
 // addOldTokenSource stores tokenSource as release 0.5.0 did, without a dedupe setting. tokenOptions are further fields of the token.
 func addOldTokenSource(t *testing.T, g *apitest.Gateway, tokenOptions string) *fsm.Source {
 	t.Helper()
@@ -145,11 +141,6 @@ func TestDedupeOfAnExistingSource(t *testing.T) {
 func TestWithoutDedupeOwnRetriesMakeOneEvent(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewWebhookPair(t, api.FollowersRedirect)
-	for _, n := range []*fakenode.Node{p.Leader, p.Follower} {
-		g := apitest.Gateway{Node: n}
-		raiseTo(&g, fsm.Level5)
-		raiseTo(&g, fsm.Level6)
-	}
 	apitest.AddSource(t, []*fakenode.Node{p.Leader, p.Follower}, fsm.Source{Provider: "stripe", Name: "off", Dedupe: fsm.DedupeOff}, apitest.Secret)
 	for sent := 1; sent <= 2; sent++ {
 		p.HangUp(1, true)
@@ -164,7 +155,7 @@ func TestWithoutDedupeOwnRetriesMakeOneEvent(t *testing.T) {
 func TestRepeatedSecretsAreNotStored(t *testing.T) {
 	t.Parallel()
 	const password, older = "pa55/w+rd-canary", "older-canary"
-	p := apitest.PairAtLevel5(t)
+	p := apitest.NewPair(t, api.FollowersForward)
 	p.LeaderAPI.Gateway.Vault = envelope.NewVault(apitest.KEKs(t))
 	g := apitest.Gateway{Node: p.Leader, Server: p.LeaderAPI}
 	b64 := func(text string) string { return base64.StdEncoding.EncodeToString([]byte(text)) }

@@ -18,7 +18,7 @@ import (
 // TestWorkEndsWithItsRequest sends a webhook that needs 720 million comparisons.
 func TestWorkEndsWithItsRequest(t *testing.T) {
 	t.Parallel()
-	g := newKeepingGateway(t)
+	g := apitest.NewGateway(t, nil)
 	id := apitest.MakeSource(t, g.Server, g.Key, fmt.Sprintf(tokenSource, `,"idPointer":"/id"`, "")).ID
 	var fields, values []string
 	for i := range fsm.MaxFilterValues {
@@ -77,7 +77,7 @@ func unsplitEchoes(ids string) fsm.AcceptEvent {
 func TestEachEchoArrivesOnce(t *testing.T) {
 	t.Parallel()
 	for _, setting := range []fsm.Dedupe{fsm.DedupeUnset, fsm.DedupeAuto, fsm.DedupeID, fsm.DedupeContent} {
-		g := newKeepingGateway(t)
+		g := apitest.NewGateway(t, nil)
 		s := g.AddSource(t, fsm.Source{Provider: "meta", Dedupe: setting}, "app|verify")
 		old := unsplitEchoes("ab")
 		if setting == fsm.DedupeID {
@@ -98,7 +98,7 @@ func TestEachEchoArrivesOnce(t *testing.T) {
 
 func TestResendOfUnmatchedEchoesBringsAll(t *testing.T) {
 	t.Parallel()
-	g := newKeepingGateway(t)
+	g := apitest.NewGateway(t, nil)
 	s := g.AddSource(t, fsm.Source{Provider: "meta", EventTypes: []string{"none"}}, "app|verify")
 	storeOldEvent(t, g, s, unsplitEchoes("ab"), echoes("a", "b"))
 	apitest.Call(t, g.Server, "PATCH", apitest.SourcesPath+"/"+s.PublicID, `{"eventTypes":["*"]}`, apitest.AsTenant(g.Key))
@@ -108,7 +108,7 @@ func TestResendOfUnmatchedEchoesBringsAll(t *testing.T) {
 
 func TestChatMessageIsCreatedOnce(t *testing.T) {
 	t.Parallel()
-	g := newKeepingGateway(t)
+	g := apitest.NewGateway(t, nil)
 	s := g.AddSource(t, fsm.Source{Provider: "msgraph", Dedupe: fsm.DedupeAuto}, "state")
 	send := func(change, kind, chat, key string, want int) {
 		t.Helper()
@@ -151,7 +151,7 @@ func TestOlderSourceWithIDOfBodyIgnoresTheQuery(t *testing.T) {
 
 func TestEchoOfAnOlderEventArrivesOnce(t *testing.T) {
 	t.Parallel()
-	g := newKeepingGateway(t)
+	g := apitest.NewGateway(t, nil)
 	s := g.AddSource(t, fsm.Source{Provider: "meta", EventTypes: []string{"none"}}, "app|verify")
 	storeOldEvent(t, g, s, unsplitEchoes("ab"), echoes("a", "b"))
 	apitest.Call(t, g.Server, "PATCH", apitest.SourcesPath+"/"+s.PublicID, `{"eventTypes":["*"]}`, apitest.AsTenant(g.Key))

@@ -13,11 +13,10 @@ import (
 	"github.com/syllecta/syllecta/internal/assert"
 )
 
-// newSmallGateway returns a gateway at level 5 whose tenant may store 200,000 bytes.
+// newSmallGateway returns a gateway whose tenant may store 200,000 bytes.
 func newSmallGateway(t *testing.T) *apitest.Gateway {
 	g := apitest.NewGateway(t, nil)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"},
-		fsm.PutPlan{Plan: fsm.Plan{Name: "small", MaxStoredBytes: 200_000}}, fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "small"})
+	g.Node.Apply(fsm.PutPlan{Plan: fsm.Plan{Name: "small", MaxStoredBytes: 200_000}}, fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "small"})
 	return g
 }
 

@@ -48,9 +48,6 @@ func pairOfProviders(t *testing.T) *apitest.Pair {
 	t.Helper()
 	p := apitest.NewWebhookPair(t, api.FollowersRedirect)
 	nodes := []*fakenode.Node{p.Leader, p.Follower}
-	for _, n := range nodes {
-		n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
-	}
 	for _, provider := range webhook.Providers() {
 		if provider.Name != "stripe" {
 			apitest.AddSource(t, nodes, fsm.Source{Provider: provider.Name}, testSecretFor(provider.Name))

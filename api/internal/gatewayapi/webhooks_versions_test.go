@@ -16,7 +16,6 @@ import (
 func TestDuplicateInAnotherAPIVersionWarns(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	raiseTo(g, fsm.Level8)
 	send := func(version string, pending int, receipt string) {
 		t.Helper()
 		body := fmt.Sprintf(`{"id":"evt_1","type":"invoice.paid","api_version":%q,"pending_webhooks":%d}`, version, pending)
@@ -39,7 +38,6 @@ func TestDuplicateInAnotherAPIVersionWarns(t *testing.T) {
 func TestSlowFiltersAreNoLackOfALeader(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, func(c *api.Config) { c.RequestTimeout = 100 * time.Millisecond })
-	raiseTo(g, fsm.Level8)
 	var patterns, pointers []string
 	for i := range fsm.MaxFilterValues {
 		patterns = append(patterns, fmt.Sprintf(`"*%s%d*"`, strings.Repeat("a*", 20), i))

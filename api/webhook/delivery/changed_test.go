@@ -73,7 +73,6 @@ func TestWhichChangesEndAPause(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			o := newOutbox(t)
-			o.apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 			var requests atomic.Int32
 			s := o.source("default", serve(t, func(w http.ResponseWriter, _ *http.Request) {
 				switch n := requests.Add(1); {
@@ -114,7 +113,6 @@ func TestWhichChangesEndAPause(t *testing.T) {
 func TestHoldThatOnlyTheDestinationSaw(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t)
-	o.apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	_, url := newReceiver(t)
 	s := o.source("default", url, nil)
 	id := o.accept(s, "evt_1")

@@ -203,39 +203,35 @@ func TestElectionsDoNotProlongATurn(t *testing.T) {
 
 func TestReplayedEventTakesNoTurn(t *testing.T) {
 	t.Parallel()
-	for _, level := range []uint32{fsm.Level6, fsm.Level7} {
-		playAt(t, level, fmt.Sprint(level), hang, nil, func(_ *testing.T, s *scene) {
-			s.orderKey = 1
-			s.once.Store(404)
-			s.send(1, "good", "a")
-			time.Sleep(time.Second)
-			s.apply(fsm.IgnoreEvents{Tenant: tenantID, Events: s.good})
-			s.once.Store(hang)
-			s.apply(fsm.ReplayEvents{Tenant: tenantID, Events: s.good, Nonce: "again"})
-			time.Sleep(time.Second)
-			s.good = nil
-			s.send(1, "good", "a")
-			s.delivered(time.Second)
-		})
-	}
+	play(t, "hang", hang, nil, func(_ *testing.T, s *scene) {
+		s.orderKey = 1
+		s.once.Store(404)
+		s.send(1, "good", "a")
+		time.Sleep(time.Second)
+		s.apply(fsm.IgnoreEvents{Tenant: tenantID, Events: s.good})
+		s.once.Store(hang)
+		s.apply(fsm.ReplayEvents{Tenant: tenantID, Events: s.good, Nonce: "again"})
+		time.Sleep(time.Second)
+		s.good = nil
+		s.send(1, "good", "a")
+		s.delivered(time.Second)
+	})
 }
 
 func TestRateLimitSlowsProbes(t *testing.T) {
 	t.Parallel()
-	for _, level := range []uint32{fsm.Level6, fsm.Level7} {
-		playAt(t, level, fmt.Sprint(level), 429, nil, func(t *testing.T, s *scene) {
-			limit := rate.NewLimiter(10, 10)
-			s.watch = func(_, _ string) func() {
-				s.down.Store(!limit.Allow())
-				return func() {}
-			}
-			s.send(200, "good", "a")
-			time.Sleep(15 * time.Second)
-			if refused := s.requests.Load() - int64(s.count(fsm.EventProcessed)); refused > 2*200 {
-				t.Errorf("the handler has refused %d requests, want at most each event's first attempt and one retry", refused)
-			}
-		})
-	}
+	play(t, "429", 429, nil, func(t *testing.T, s *scene) {
+		limit := rate.NewLimiter(10, 10)
+		s.watch = func(_, _ string) func() {
+			s.down.Store(!limit.Allow())
+			return func() {}
+		}
+		s.send(200, "good", "a")
+		time.Sleep(15 * time.Second)
+		if refused := s.requests.Load() - int64(s.count(fsm.EventProcessed)); refused > 2*200 {
+			t.Errorf("the handler has refused %d requests, want at most each event's first attempt and one retry", refused)
+		}
+	})
 }
 
 func TestReplayedOrderedEventsOutlastARateLimit(t *testing.T) {

@@ -50,21 +50,10 @@ type scene struct {
 }
 
 func play(t *testing.T, name string, badStatus int, change func(*fsm.Source), script func(*testing.T, *scene)) {
-	playAt(t, fsm.FeatureLevel, name, badStatus, change, script)
-}
-
-func (s *scene) raise(to uint32) {
-	for level := uint32(fsm.Level5); level <= to; level++ {
-		s.apply(fsm.RaiseFeatureLevel{Level: level, Version: fmt.Sprintf("0.%d.0", level)})
-	}
-}
-
-func playAt(t *testing.T, level uint32, name string, badStatus int, change func(*fsm.Source), script func(*testing.T, *scene)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			s := &scene{outbox: newOutbox(t), began: time.Now(), badStatus: badStatus, stop: func() {}}
 			s.source = s.outbox.source("default", "http://127.0.0.1/", change)
-			s.raise(level)
 			s.elect()
 			script(t, s)
 		})

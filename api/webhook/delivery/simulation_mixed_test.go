@@ -184,12 +184,11 @@ func (m *mixture) checkDrained() {
 func checkMixtures(t *testing.T, from, to uint64) {
 	for seed := from; seed < to; seed++ {
 		random := rand.New(rand.NewPCG(seed, 83))
-		level := pick[uint32](random, fsm.Level6, fsm.FeatureLevel, fsm.FeatureLevel, fsm.FeatureLevel, fsm.FeatureLevel)
 		configure := func(s *fsm.Source) {
 			s.MaxConcurrency = pick[int64](random, 1, 0, 0, 16)
 			s.RetryDelaysMs = pick(random, []int64{1_000}, []int64{0, 5_000}, []int64{5_000, 60_000, 300_000})
 		}
-		playAt(t, level, fmt.Sprint(seed), 0, configure, func(_ *testing.T, s *scene) {
+		play(t, fmt.Sprint(seed), 0, configure, func(_ *testing.T, s *scene) {
 			m := &mixture{
 				scene: s, random: random, keys: pick[uint64](random, 1, 3, 20),
 				dice: rand.New(rand.NewPCG(seed, 84)), statuses: []int{http.StatusOK},
