@@ -13,18 +13,6 @@ import (
 // Release is a released commit.
 type Release string
 
-// These names stay because they were released. A new release needs no constant, since tests call ReleaseOf.
-const (
-	Release581cd29 Release = "581cd29ca86d4f0165448dc2d790a5a14b1909c5"
-	Release55f02ef Release = "55f02ef8892d3ad15bdd34fb1d2a541cfbd8ae1b"
-	Release50d1910 Release = "50d1910c5bd946376bdac7974ebf38c703b52095"
-	Release9b7e554 Release = "9b7e554d3d66e9aab0cab1293374367573b1ab19"
-	Release1dc4285 Release = "1dc428589e0625126667f22376216ad11c25edf5"
-	Release1e7d4f0 Release = "1e7d4f0dac2fd59042b426f1f72607cafc743d0c"
-	Release4d10f16 Release = "4d10f1609233629d74e29804e36bd341905445c4"
-	Release92dbb9e Release = "92dbb9ec9ac9421c28255d8192fe60a2d8291442"
-)
-
 type releaseRow struct {
 	version string
 	commit  Release
@@ -34,14 +22,14 @@ type releaseRow struct {
 // releaseTable lists the releases, oldest first. All tests derive their lists of releases from it, and .ci/steps.sh takes the
 // last commit in this file for the last release. docs/UPGRADING.md describes the releases.
 var releaseTable = []releaseRow{
-	{"early 0.4", Release581cd29, 0}, // its levels had an earlier numbering
-	{"late 0.4", Release55f02ef, 1},
-	{"0.5.0", Release50d1910, 5},
-	{"0.6.0", Release9b7e554, 6},
-	{"0.7.0", Release1dc4285, 7},
-	{"0.8.0", Release1e7d4f0, 8},
-	{"0.9.0", Release4d10f16, 9},
-	{"0.10.0", Release92dbb9e, 10},
+	{"early 0.4", "581cd29ca86d4f0165448dc2d790a5a14b1909c5", 0}, // its levels had an earlier numbering
+	{"late 0.4", "55f02ef8892d3ad15bdd34fb1d2a541cfbd8ae1b", 1},
+	{"0.5.0", "50d1910c5bd946376bdac7974ebf38c703b52095", 5},
+	{"0.6.0", "9b7e554d3d66e9aab0cab1293374367573b1ab19", 6},
+	{"0.7.0", "1dc428589e0625126667f22376216ad11c25edf5", 7},
+	{"0.8.0", "1e7d4f0dac2fd59042b426f1f72607cafc743d0c", 8},
+	{"0.9.0", "4d10f1609233629d74e29804e36bd341905445c4", 9},
+	{"0.10.0", "92dbb9ec9ac9421c28255d8192fe60a2d8291442", 10},
 	{"0.11.0", "06fb93e52545223bc719ed643221f4f2c005881a", 11},
 	{"0.12.0", "9fddcb62b6fa27a5c90e3cad30264496d23a2d88", 11},
 	{"0.13.0", "93e1847470d10d84f0f3cc3d2ca315173c1028fa", 11},
@@ -72,7 +60,7 @@ func LastRelease() Release { return releaseTable[len(releaseTable)-1].commit }
 // Version returns the release's name in the manual, such as "0.9.0" or "late 0.4".
 func (r Release) Version() string { return r.row().version }
 
-// Level returns the release's highest feature level, or 0 if the release cannot share a cluster with today's nodes.
+// Level returns the release's highest feature level, or 0 if only a backup carries its data to today's nodes.
 func (r Release) Level() uint32 { return r.row().level }
 
 func (r Release) row() releaseRow {
