@@ -3,7 +3,6 @@
 //
 //	go -C test/clients test ./judge -v                           # one run with a new seed
 //	go -C test/clients test ./judge -v -seed=7 -subjects=proxy   # the choices of that run, for one subject
-//	go -C test/clients test ./judge -v -clients=0.5.0            # the clients of a release, with their real timeouts
 //
 // A subject is the client or middleware under test. It runs as two processes, which use the same idempotency keys. Each process
 // reaches the three nodes through a test proxy of its own, which is called its gateway. The gateway injects network faults, and
@@ -32,7 +31,7 @@
 // accepts "asyncio", and the Go worker accepts "command" followed by a binary. With the argument "serve" and the name of a
 // framework, a worker runs a server with the middleware, and gets each job in the header X-Job.
 //
-// A job with the field "withKeys" follows the recipe for Stripe of release 0.9.0. The field "fingerprint" is then the call's
+// A job with the field "withKeys" keeps the order's open attempt in the record. The field "fingerprint" is then the call's
 // own attempt, and the worker appends the attempt that it sends to the bank's URL, as the idempotency key.
 //
 // A job with the field "books" runs the booking step of docs/idempotency/reconcile.md instead of `once`. The worker looks the order up

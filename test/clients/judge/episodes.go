@@ -46,10 +46,8 @@ func (p *process) episodes(random *rand.Rand) []episode {
 		if !s.serves {
 			rest = append(rest, episode{"another card after a declined one", changeCard}, episode{"a decline with the defaults", decline},
 				episode{"an HTML 504 before the charge", gatewayPage}, episode{"plain work that fails", fail},
-				episode{"new card tokens after a failure", changeTokens(withKeys, asking)})
-		}
-		if !s.serves && !s.released {
-			rest = append(rest, episode{"a customer who leaves", leave}, episode{"booking during a call", bookDuringCall})
+				episode{"new card tokens after a failure", changeTokens(withKeys, asking)},
+				episode{"a customer who leaves", leave}, episode{"booking during a call", bookDuringCall})
 		}
 		if s.serves {
 			for _, shape := range []shape{binary, zeros, latin1, large, broken, short, stream, crashing} {

@@ -23,8 +23,7 @@ var (
 	firstSeed    = flag.Uint64("seed", 0, "the seed of the first run; 0 chooses one")
 	seeds        = flag.Uint64("seeds", 1, "the number of runs")
 	only         = flag.String("subjects", "", "the subjects, separated by commas; none means all")
-	release      = flag.String("clients", "", "the `version` or commit of a release whose clients, middleware and proxy are judged")
-	timeout      = flag.Duration("client-timeout", 3*time.Second, "the timeout of the clients; the proxy and a release keep 15s")
+	timeout      = flag.Duration("client-timeout", 3*time.Second, "the timeout of the clients; the proxy keeps 15s")
 	told         = flag.String("tell", "", "also print the histories of the keys that match this `pattern`")
 	shown        = flag.Int("histories", 2, "how many histories are printed for each subject and rule")
 )
@@ -41,35 +40,12 @@ func TestJudge(t *testing.T) {
 	}
 }
 
-// releaseNamed returns the release with a version or a short commit. The releases before 0.5.0 have neither reconcile nor the proxy.
-func releaseNamed(name string) (testcluster.Release, error) {
-	var known []string
-	for _, release := range testcluster.ReleasesFrom("0.5.0") {
-		if name == release.Version() || name == release.String() {
-			return release, nil
-		}
-		known = append(known, release.Version())
-	}
-	return "", fmt.Errorf("-clients is %q; want one of %s", name, known)
-}
-
 // prepare builds the binary and the programs of the chosen subjects.
 func prepare(t *testing.T) []program {
-	dir := t.TempDir()
 	source, err := filepath.Abs("../..")
 	assert.Must(t, err)
 	buildServer(t)
-	proxy := *serverBinary
-	if *release != "" {
-		judged, err := releaseNamed(*release)
-		assert.Must(t, err)
-		source, err = judged.Source()
-		assert.Must(t, err)
-		proxy, err = judged.Build(dir)
-		assert.Must(t, err)
-		*timeout = 15 * time.Second
-	}
-	programs, err := build{source: source, binary: proxy, released: *release != "", dir: dir}.programs()
+	programs, err := build{source: source, binary: *serverBinary, dir: t.TempDir()}.programs()
 	assert.Must(t, err)
 	if *only == "" {
 		return programs
@@ -100,7 +76,7 @@ func run(t *testing.T, seed uint64, programs []program, play func(*trial, []*sub
 	defer cancel()
 	c := new(cluster)
 	c.transport.MaxIdleConnsPerHost = 64
-	tr := &trial{t: t, ctx: ctx, seed: seed, dir: t.TempDir(), timeout: *timeout, cluster: c, released: *release != ""}
+	tr := &trial{t: t, ctx: ctx, seed: seed, dir: t.TempDir(), timeout: *timeout, cluster: c}
 	defer c.Stop()
 	assert.Must(t, c.Start(*serverBinary, tr.dir, func(string) []string { return nil }))
 	var watchers sync.WaitGroup

@@ -36,25 +36,24 @@ type order struct {
 	recipe     recipe
 	triesTwice bool // the caller is a queue that delivers the job only twice
 	leaves     bool // the customer does not come back after a failure, so only the booking step can mark the order as paid
-	// enforcesRule10 applies rule 10 to a recipe of an earlier release, which is known to break it.
+	// enforcesRule10 applies rule 10 to the recipe withKeys, which is known to break it.
 	enforcesRule10 bool
 }
 
-// recipe is a way to pay that the manual shows or has shown. The customer of an order with a recipe sends a new card token with
-// each call, as a browser does.
+// recipe is a way to pay. The customer of an order with a recipe sends a new card token with each call, as a browser does.
 type recipe string
 
 const (
 	noRecipe recipe = ""
-	// withKeys is the recipe for Stripe that release 0.9.0 printed. A call finishes the order's open attempt before it opens its
-	// own, which breaks rule 10. Programs have copied the recipe, so all other rules must still hold for it.
+	// withKeys stores each attempt as the record's fingerprint, and uses a short lease after an ambiguous failure. A call finishes
+	// the order's open attempt before it opens its own, which breaks rule 10. All other rules must hold for it.
 	withKeys recipe = "keys"
 	// asking is the recipe of docs/idempotency/reconcile.md. It has no fingerprint, and the lookup lags by searchLag.
 	asking recipe = "asking"
 	// timed is that recipe with a charge that takes longer than the lease. An empty lookup counts only when timedLag has passed
 	// since the cluster's time of the earlier attempt.
 	timed recipe = "timed"
-	// cardAsKey is the first example of release 0.8.0, which breaks rule 9. The card is the fingerprint, and a part of the bank's key.
+	// cardAsKey breaks rule 9. The card is the fingerprint, and a part of the bank's key.
 	cardAsKey recipe = "card as key"
 )
 

@@ -95,9 +95,8 @@ func TestPlantedFailureBugsAreFound(t *testing.T) {
 	})
 }
 
-// TestPlantedExampleIsFound runs three programs that never charge twice, but break other rules. The first example of release 0.8.0 can
-// leave an order unpaid. The recipe for Stripe of 0.9.0 can charge a replaced card. A queue worker whose wait is shorter than its lease
-// can lose a job.
+// TestPlantedExampleIsFound runs three programs that never charge twice, but break other rules. The recipe cardAsKey can leave an
+// order unpaid. The recipe withKeys can charge a replaced card. A queue worker whose wait is shorter than its lease can lose a job.
 func TestPlantedExampleIsFound(t *testing.T) {
 	t.Chdir("..")
 	programs, err := plant(t, nil).programs()
@@ -116,7 +115,7 @@ func TestPlantedExampleIsFound(t *testing.T) {
 	})
 }
 
-// TestPlantedUnbookedChargeIsFound runs the lookup recipe of release 0.11.0, which has no booking step.
+// TestPlantedUnbookedChargeIsFound runs the lookup recipe without its booking step.
 func TestPlantedUnbookedChargeIsFound(t *testing.T) {
 	t.Chdir("..")
 	programs, err := plant(t, nil).programs()

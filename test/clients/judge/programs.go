@@ -28,11 +28,10 @@ type program struct {
 
 // build says which code the checker builds and checks.
 type build struct {
-	source   string // the tree with api/client: this repository, a release, or a copy with planted bugs
-	binary   string // the syllecta binary that runs the proxy and `syllecta once`
-	released bool
-	overlay  string // the file for go build -overlay, which plants bugs in the Go code
-	dir      string // the only directory to which the build writes
+	source  string // the tree with api/client: this repository, or a copy with planted bugs
+	binary  string // the syllecta binary that runs the proxy and `syllecta once`
+	overlay string // the file for go build -overlay, which plants bugs in the Go code
+	dir     string // the only directory to which the build writes
 }
 
 // middleware lists the subjects that are a middleware, with their examples in the manual.
@@ -57,7 +56,6 @@ var middleware = []struct {
 // programs builds the workers (the programs in judge/workers, which call the clients), and returns all subjects.
 //
 // Options such as ReleaseStatuses name the failures after which a key may be freed (see "Safe errors" in docs/idempotency/errors-and-retries.md).
-// If the code under test is that of an earlier release, the subjects do not get these options.
 func (b build) programs() ([]program, error) {
 	if err := b.compile(); err != nil {
 		return nil, err
@@ -73,9 +71,6 @@ func (b build) programs() ([]program, error) {
 		if err != nil {
 			return nil, err
 		}
-		if b.released {
-			options = `{"atMostOnce":true}`
-		}
 		all = append(all, program{m.name, b.worker(m.language, "serve", m.name), true, options, m.failuresOnly})
 	}
 	proxyFlags, err := example{"docs/idempotency/proxy.md", "syllecta proxy"}.releaseFlags()
@@ -85,10 +80,6 @@ func (b build) programs() ([]program, error) {
 	options, err := commandOptions()
 	if err != nil {
 		return nil, err
-	}
-	if b.released {
-		proxyFlags = nil
-		options = "{}"
 	}
 	proxy := append([]string{b.binary, "proxy", "--scope", scope, "--principal-header", "X-User"}, proxyFlags...)
 	return append(all,
@@ -117,7 +108,7 @@ func (b build) compile() error {
 	tsc := filepath.Join(nodeModules, ".bin/tsc")
 	client := filepath.Join(app, "node_modules/syllecta")
 	for _, command := range [][]string{
-		b.goBuild(here),
+		{"go", "build", "-buildvcs=false", "-ldflags=-s -w", "-overlay=" + b.overlay, "-o", filepath.Join(b.dir, "worker"), "./" + workers},
 		{"mkdir", "-p", client},
 		{"ln", "-s", filepath.Join(here, nodeModules), b.dir},
 		{"cp", "-R", js + "/src", js + "/package.json", js + "/tsconfig.json", client},
@@ -130,18 +121,4 @@ func (b build) compile() error {
 		}
 	}
 	return nil
-}
-
-// goBuild returns the command that builds the Go worker. The Go module of a release does not depend on the web frameworks,
-// so for a release only some of the worker's files are built.
-func (b build) goBuild(here string) []string {
-	flags := []string{"-buildvcs=false", "-ldflags=-s -w", "-overlay=" + b.overlay, "-o", filepath.Join(b.dir, "worker")}
-	if !b.released {
-		return append(append([]string{"go", "build"}, flags...), "./"+workers)
-	}
-	command := append([]string{"go", "build", "-C", b.source}, flags...)
-	for _, file := range []string{"main.go", "serve.go", "command.go", "options_released.go"} {
-		command = append(command, filepath.Join(here, workers, file))
-	}
-	return command
 }

@@ -24,13 +24,12 @@ import (
 // trial holds the settings and the cluster of one run. All subjects of the run share them. A subject is a client or a
 // middleware under test.
 type trial struct {
-	t        *testing.T
-	ctx      context.Context
-	seed     uint64
-	dir      string
-	timeout  time.Duration // of the clients
-	cluster  *cluster
-	released bool // the clients are from an earlier release, so they lack the newer options
+	t       *testing.T
+	ctx     context.Context
+	seed    uint64
+	dir     string
+	timeout time.Duration // of the clients
+	cluster *cluster
 }
 
 // random returns a random number generator for one part of the run. Each part has its own generator, so that its choices do
@@ -125,8 +124,7 @@ func (s *subject) place(name string, o order) order {
 	o.key = fmt.Sprint(name, "-", s.counter.Add(1))
 	o.atMostOnce = o.atMostOnce || s.serves
 	o.repeatable = o.repeatable && !o.atMostOnce
-	mayLackOptions := s.released && o.recipe != timed // the client of a release may lack the options of the other recipes
-	if o.atMostOnce || mayLackOptions {
+	if o.atMostOnce {
 		o.recipe = noRecipe
 	}
 	o.leaves = o.leaves && o.recipe == asking

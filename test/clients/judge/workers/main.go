@@ -1,5 +1,5 @@
 // Workers is the program through which the checker in package judge drives the Go client. The section "Workers" of ../doc.go
-// describes the program. It can be built against the client in this repository, or against a released version of the client.
+// describes the program.
 package main
 
 import (
@@ -39,7 +39,7 @@ type script struct {
 var errDeclined = errors.New("declined")
 
 func main() {
-	client, err := syllecta.New(options()...)
+	client, err := syllecta.New(syllecta.WithTimeout(variable("JUDGE_TIMEOUT_MS")))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -121,7 +121,16 @@ func once(ctx context.Context, client *syllecta.Client, j job) (string, error) {
 			return found.Receipt, found.Receipt != "", err
 		})
 	}
-	chosen := append(newerOptions(j), syllecta.Lease(ms(j.LeaseMs)), syllecta.Wait(ms(j.WaitMs)), syllecta.Fingerprint(j.Fingerprint))
+	chosen := []syllecta.ClaimOption{syllecta.Lease(ms(j.LeaseMs)), syllecta.Wait(ms(j.WaitMs)), syllecta.Fingerprint(j.Fingerprint)}
+	if j.SafeErrors {
+		chosen = append(chosen, syllecta.SafeErrors(func(err error) bool { return errors.Is(err, errDeclined) }))
+	}
+	if j.AnyCard {
+		chosen = append(chosen, syllecta.ReconcileOthers())
+	}
+	if j.WithKeys {
+		chosen = append(chosen, syllecta.AmbiguousLease(time.Second))
+	}
 	if !j.Repeatable && !j.WithKeys {
 		chosen = append(chosen, protection)
 	}

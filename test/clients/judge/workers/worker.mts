@@ -53,12 +53,12 @@ function once(job: Job, signal?: AbortSignal): Promise<string> {
     return receipt
   }
   const reconcile = atMostOnce || job.repeatable || job.withKeys ? undefined : find
-  const newer = {
+  const optional = {
     ...(job.safeErrors && { safeErrors: [Declined] }),
     ...(job.anyCard && { reconcileOthers: true }),
     ...(job.withKeys && { ambiguousLeaseMs: 1000 }),
   }
-  return syllecta.once("orders", key, work, { fingerprint, atMostOnce, leaseMs, waitMs, signal, reconcile, ...newer })
+  return syllecta.once("orders", key, work, { fingerprint, atMostOnce, leaseMs, waitMs, signal, reconcile, ...optional })
 }
 
 /** payWithKeys finishes the order's open attempt, and then sends the job's own. */

@@ -80,11 +80,11 @@ async def work_async(job: Json) -> object:
 
 
 def once(job: Json, function: Callable[[Json], Any], find: Callable[[Json], object]) -> Any:
-    newer: Json = {"safe_errors": Declined} if job["safeErrors"] else {}
+    optional: Json = {"safe_errors": Declined} if job["safeErrors"] else {}
     if job["anyCard"]:
-        newer["reconcile_others"] = True
+        optional["reconcile_others"] = True
     if job["withKeys"]:
-        newer["ambiguous_lease"] = 1
+        optional["ambiguous_lease"] = 1
     return syllecta.once(
         "orders",
         key=lambda job: job["key"],
@@ -93,7 +93,7 @@ def once(job: Json, function: Callable[[Json], Any], find: Callable[[Json], obje
         wait=job["waitMs"] / 1000,
         at_most_once=job["atMostOnce"],
         reconcile=None if job["atMostOnce"] or job["repeatable"] or job["withKeys"] else find,
-        **newer,
+        **optional,
     )(function)(job)
 
 
@@ -106,7 +106,7 @@ def reporting(job: Json) -> Iterator[None]:
 
 
 def sending(job: Json, attempt: str) -> Json:
-    """Returns the job that sends an attempt with its idempotency key, as the recipe of 0.9.0 does."""
+    """Returns the job that sends an attempt with its idempotency key."""
     return {**job, "fingerprint": attempt, "bank": f"{job['bank']}/{attempt}"}
 
 
