@@ -50,8 +50,9 @@ type httpRequest struct {
 	Keys                      []string // the lines of Idempotency-Key
 	KeyBytes                  int      // makes the key that long
 	Body                      *string
-	Anonymous                 bool // makes the principal empty
-	Padding                   int  // spaces before the body
+	Principal                 string // replaces the test's name and User
+	Anonymous                 bool   // makes the principal empty
+	Padding                   int    // spaces before the body
 }
 
 // exchange is a request to a server, and what came of it.
@@ -92,7 +93,7 @@ func begin(t *testing.T, url string, r httpRequest, s script) *exchange {
 	if r.Keys == nil {
 		r.Keys = []string{strings.Repeat("k", max(1, r.KeyBytes))}
 	}
-	req.Header = http.Header{"Idempotency-Key": r.Keys, "X-User": {t.Name() + r.User}, "X-Script": {director.URL}}
+	req.Header = http.Header{"Idempotency-Key": r.Keys, "X-User": {cmp.Or(r.Principal, t.Name()+r.User)}, "X-Script": {director.URL}}
 	if body != "" || r.ContentType != "" {
 		req.Header.Set("Content-Type", cmp.Or(r.ContentType, "application/json"))
 	}
