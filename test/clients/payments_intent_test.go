@@ -165,13 +165,6 @@ var intentCases = []paymentCase{
 		c.wantBookings(2) // with the same reference
 		c.hasRepeatedWork = true
 	}},
-	{"a migration from the recipe of 0.9.0", []string{withKeys}, func(c *customer) {
-		c.clickInto(gatewayPage, "visa", failed)
-		c.finish(paid)
-		c.backend.update(c.order, func(row *orderRow) { row.IntentID = c.stripe.charges(c.order)[0].ID })
-		c.example = oneIntent
-		c.click("visa", paid)
-	}},
 }
 
 // holdAt sends a request that stops at an operation. The returned function lets the request continue, and checks its result.
@@ -218,7 +211,7 @@ func (c *customer) wantApproved(charge stripePayment) {
 	if !slices.Contains(c.offers, charged) {
 		c.t.Errorf("no click had the charged card and amount %v", charged)
 	}
-	if c.replaced[charged] && c.example != withKeys { // the recipe of 0.9.0 is known to do this
+	if c.replaced[charged] {
 		c.t.Errorf("the customer had replaced the charged card and amount %v", charged)
 	}
 }

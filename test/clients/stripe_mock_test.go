@@ -22,9 +22,6 @@ const (
 
 	// These faults refuse the request before its key is looked at.
 	rateLimit        fault = "a 429"
-	keyInUse         fault = "a 409"
-	otherParameters  fault = "an idempotency_error"
-	unknownParameter fault = "a 400 that is not about the card"
 	lostRequest      fault = "a 504 before the provider"
 	earlyServerError fault = "a 500 before the charge"
 
@@ -258,9 +255,6 @@ var (
 
 	refusalsBeforeKey = map[fault]stripeResponse{
 		rateLimit:        stripeProblem{"invalid_request_error", "rate_limit", "", "Too many requests."}.with(http.StatusTooManyRequests),
-		keyInUse:         stripeProblem{"invalid_request_error", "idempotency_key_in_use", "", "The key is in use."}.with(http.StatusConflict),
-		otherParameters:  usedKey,
-		unknownParameter: invalidRequest("parameter_unknown", "payment_method_types", "Unknown parameter: payment_method_types"),
 		lostRequest:      {},
 		earlyServerError: stripeProblem{Type: "api_error", Message: "Something went wrong."}.with(http.StatusInternalServerError),
 	}

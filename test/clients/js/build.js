@@ -20,7 +20,6 @@ const pages = {
   readme: `${client}/README.md`,
   payments: "../../../docs/idempotency/payments.md",
   reconcile: "../../../docs/idempotency/reconcile.md",
-  released: "../testdata/payments_4d10f16.md",
   queue: "../../../docs/idempotency/queue-workers.md",
   observe: "../../../docs/idempotency/tracing-and-metrics.md",
 }

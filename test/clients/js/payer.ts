@@ -9,7 +9,6 @@ import { pay as confirm } from "./copied/payments-confirm.js"
 import { sessionFor } from "./copied/payments-create.js"
 import { fulfill, WrongAmount } from "./copied/payments-fulfill.js"
 import { bookPayment, NotCharged, pay as payWithLookup, type Provider, SearchMayLag } from "./copied/reconcile-reconcile.js"
-import { CardRefused, finish, pay as keys, Unfinished } from "./copied/released-keys.js"
 import { respond } from "./copied/readme-workers.js"
 import { listen } from "./fixtures.js"
 import { CardDeclined, orders, RateLimited } from "./shop.js"
@@ -60,6 +59,9 @@ async function session(order: Order): Promise<string | undefined> {
   return fulfilled(order)
 }
 
+/** Unfinished means that the payment waits, usually for 3-D Secure. */
+class Unfinished extends Error {}
+
 async function intent(order: Order, card: string): Promise<string | undefined> {
   const { status } = await confirm(order, card)
   if (status !== "succeeded") throw new Unfinished(status)
@@ -67,11 +69,11 @@ async function intent(order: Order, card: string): Promise<string | undefined> {
 }
 
 type Example = (order: Order, card: string, searchLagMs: string) => Promise<string | undefined>
-const examples: Record<string, Example> = { session, intent, keys, reconcile, atMostOnce }
+const examples: Record<string, Example> = { session, intent, reconcile, atMostOnce }
 
 function onReturn(example: string, order: Order, searchLagMs: string): Promise<string | undefined> {
   if (example === "reconcile") return bookPayment(newProvider(searchLagMs), order.id)
-  return example === "keys" ? finish(order) : fulfilled(order)
+  return fulfilled(order)
 }
 
 function resultOf(error: unknown): string {
@@ -81,7 +83,7 @@ function resultOf(error: unknown): string {
   if (error instanceof WrongAmount) return "wrongAmount"
   if (error instanceof Stripe.errors.StripeError && isCardDeclined(error)) return "refused"
   if (error instanceof Unfinished || String(error).includes("the payment has the status")) return "unfinished"
-  return error instanceof CardDeclined || error instanceof CardRefused ? "refused" : "failed"
+  return error instanceof CardDeclined ? "refused" : "failed"
 }
 
 async function run({ example, order: id, customer, amount, card, isReturn, searchLagMs }: Click) {
