@@ -67,6 +67,16 @@ func openShop(t *testing.T, c *cluster) *shop {
 	return s
 }
 
+// addAllJobs adds the jobs that need a recent release. The jobs of openShop run with every release.
+func (s *shop) addAllJobs(t *testing.T) {
+	s.addFilterJobs(t)
+	s.addOutageJobs(t)
+	s.addVersionJobs(t)
+	s.addListenerJobs(t)
+	s.addPermissionJobs(t)
+	s.addSenderJobs(t)
+}
+
 func (s *shop) claim(key, owner string, lease time.Duration) (object, error) {
 	return s.call("POST /v1/record", bearer(s.apiKey), object{"scope": "s", "key": key, "owner": owner, "lockMs": lease.Milliseconds()})
 }
@@ -141,7 +151,7 @@ func (s *shop) signedWebhook(query, secret, id string) (object, error) {
 	return s.call("POST /v1/t/shop/webhooks/generic"+query, http.Header{"X-Syllecta-Signature": {fmt.Sprintf("t=%d,v1=%x", now, mac.Sum(nil))}}, event)
 }
 
-// meeting is an event whose id is composed, so that its command has a distinction from feature level 5 on.
+// meeting is an event whose id is composed, so that its command has a distinction.
 func (s *shop) meeting(id string) (object, error) {
 	event := object{"event": "meeting.started", "event_ts": 1, "payload": object{"object": object{"uuid": id}}}
 	body, _ := json.Marshal(event)
@@ -204,6 +214,14 @@ func (s *shop) progress(t *testing.T) {
 	for j, goal := range goals {
 		eventually(t, "progress of "+j.name, func() bool { return j.rounds.Load() >= goal })
 	}
+}
+
+// work runs all jobs for a few rounds.
+func (s *shop) work(t *testing.T) {
+	t.Helper()
+	stop := s.load(t)
+	s.progress(t)
+	stop()
 }
 
 // wantAllKept checks everything that was acknowledged.

@@ -7,8 +7,8 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// addJobsOfLevel6 makes nodes of both releases propose and apply the commands of filters and deletions.
-func (s *shop) addJobsOfLevel6(t *testing.T) {
+// addFilterJobs makes nodes of both releases propose and apply the commands of filters and deletions.
+func (s *shop) addFilterJobs(t *testing.T) {
 	s.ok(t, "POST /v1/admin/tenants/shop/sources", admin, object{"provider": "generic", "name": "filtered", "secrets": []string{providerSecret},
 		"callbackUrl": s.callbackURL, "filter": object{"/id": []string{"*-wanted"}}, "orderBy": "/id"})
 	s.jobs = append(s.jobs,

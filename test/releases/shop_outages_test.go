@@ -10,9 +10,9 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// addJobsOfLevel7 makes nodes of both releases propose and apply declined locks, attempts in an outage and forced removals.
-// The filter of level 6 already gives each of its events a filter version.
-func (s *shop) addJobsOfLevel7(t *testing.T) {
+// addOutageJobs makes nodes of both releases propose and apply declined locks, attempts in an outage and forced removals.
+// The job "filter" covers the filter version of an event.
+func (s *shop) addOutageJobs(t *testing.T) {
 	down := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
 	t.Cleanup(down.Close)
 	source := s.ok(t, "POST /v1/admin/tenants/shop/sources", admin, object{"provider": "generic", "name": "split",

@@ -10,9 +10,9 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// addJobsOfLevel9 makes nodes of both releases propose and apply temporary destinations, their removal, events for a single
+// addListenerJobs makes nodes of both releases propose and apply temporary destinations, their removal, events for a single
 // destination, and a secret to re-sign with. It also lets a listener fetch attempts through nodes of both releases.
-func (s *shop) addJobsOfLevel9(t *testing.T) {
+func (s *shop) addListenerJobs(t *testing.T) {
 	s.ok(t, "POST /v1/admin/tenants", admin, object{"slug": "listeners"})
 	created := s.ok(t, "POST /v1/admin/tenants/listeners/sources", admin, object{
 		"provider": "stripe", "secrets": []string{providerSecret}, "callbackUrl": s.callbackURL,

@@ -19,10 +19,10 @@ const (
 	applicationSecret = "secret-of-the-application"
 )
 
-// addJobsOfLevel10 makes nodes of both releases propose and apply API keys and sign-in links with the narrow webhook permissions,
+// addPermissionJobs makes nodes of both releases propose and apply API keys and sign-in links with the narrow webhook permissions,
 // temporary destinations that belong to a key, replays to them, and withheld response bodies. Leaders of both releases re-sign for
 // GitHub. The test payloads and the listeners of all jobs cause the hourly audit entries.
-func (s *shop) addJobsOfLevel10(t *testing.T) {
+func (s *shop) addPermissionJobs(t *testing.T) {
 	s.ok(t, "POST /v1/admin/tenants", admin, object{"slug": "narrow"})
 	s.addOwnerJob(t)
 	s.addResignJob(t)

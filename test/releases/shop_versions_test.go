@@ -17,9 +17,9 @@ const (
 	secondAPIVersion = "2026-03-25.dahlia"
 )
 
-// addJobsOfLevel8 makes nodes of both releases propose and apply events in two API versions, duplicates for two destinations, and
+// addVersionJobs makes nodes of both releases propose and apply events in two API versions, duplicates for two destinations, and
 // evictions from a history of delivered and unmatched events. No job waits the five minutes after which WarnOfOutage is due.
-func (s *shop) addJobsOfLevel8(t *testing.T) {
+func (s *shop) addVersionJobs(t *testing.T) {
 	s.ok(t, "PUT /v1/admin/plans/short", admin, object{"maxEventBytes": 1 << 16})
 	s.ok(t, "POST /v1/admin/tenants", admin, object{"slug": "short", "plan": "short"})
 	settings := object{"provider": "stripe", "secrets": []string{providerSecret}, "callbackUrl": s.callbackURL, "eventTypes": []string{"*.paid"}}

@@ -12,9 +12,9 @@ const (
 	sendersWebhooks = "/v1/t/senders/webhooks/generic"
 )
 
-// addJobsOfLevel11 makes nodes of both releases return a challenge from a header in a JSON field, accept events without a body, and
+// addSenderJobs makes nodes of both releases return a challenge from a header in a JSON field, accept events without a body, and
 // acknowledge them with an empty response. Leaders of both releases deliver those events.
-func (s *shop) addJobsOfLevel11(t *testing.T) {
+func (s *shop) addSenderJobs(t *testing.T) {
 	service := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
 		if r.ContentLength == 0 {
 			s.delivered.Store(r.Header.Get("X-Id"), true)
