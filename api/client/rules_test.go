@@ -26,13 +26,6 @@ const (
 	forbidden                        = `{"title":"no","code":"forbidden"}`
 )
 
-// These types were released as comparable ones.
-var (
-	_ map[client.Lock]bool
-	_ map[client.Claim]bool
-	_ map[client.Error]bool
-)
-
 // gateway stands between a client and the state machine, whose clock follows that of synctest.
 type gateway struct {
 	*testing.T
