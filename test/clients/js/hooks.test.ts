@@ -93,7 +93,6 @@ test("an override of claim takes effect in once and lock", async () => {
   await assert.rejects(client.lock("s", key), { code: "already_completed" })
 })
 
-/** In 0.5.0, once did not call claim, so a subclass had to override both. */
 class PrefixedInBoth extends Prefixed {
   override once<T, Encoded>(scope: string, key: Key, work: Work<T>, options?: OnceOptions<T, Encoded>): Promise<T> {
     return super.once(`eu-${scope}`, key, work, options)
