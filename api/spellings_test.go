@@ -34,26 +34,41 @@ func inUTF16(order binary.ByteOrder, text string) string {
 	return string(b)
 }
 
-func TestBodiesInAnyEncoding(t *testing.T) {
+func TestBodyWithAByteOrderMark(t *testing.T) {
 	t.Parallel()
 	n, key := fakenode.New(t, "n1")
 	s := apitest.NewServer(t, n, nil)
-	for name, encode := range map[string]func(string) string{
-		"mark":      func(s string) string { return "\ufeff" + s + "\r\n" },
-		"LE":        func(s string) string { return inUTF16(binary.LittleEndian, s) },
-		"LE marked": func(s string) string { return inUTF16(binary.LittleEndian, "\ufeff"+s) },
-		"BE marked": func(s string) string { return inUTF16(binary.BigEndian, "\ufeff"+s) },
+	marked := func(body string) string { return "\ufeff" + body + "\r\n" }
+	const id = `{"scope":"s","key":"é😀"`
+	wantTyped(t, s, key, "POST", "/v1/record", marked(id+"}"), 200, `"locked":true`)
+	wantTyped(t, s, key, "PUT", "/v1/record", marked(id+`,"body":"ß"}`), 200, `"ok":true`)
+	wantTyped(t, s, key, "POST", "/v1/record", id+"}", 200, `"body":"ß"`)
+	wantTyped(t, s, key, "POST", "/v1/batch", marked(`{"operations":[{"claim":`+id+`}}]}`), 200, `"body":"ß"`)
+	wantTyped(t, s, key, "POST", "/v1/keys", marked(`{"name":"ß"}`), 201, `"name":"ß"`)
+}
+
+func TestBodyMustBeUTF8(t *testing.T) {
+	t.Parallel()
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
+	const claim = `{"scope":"s","key":"k"}`
+	for _, body := range []string{
+		inUTF16(binary.LittleEndian, claim),
+		inUTF16(binary.BigEndian, claim),
+		inUTF16(binary.LittleEndian, "\ufeff"+claim),
+		inUTF16(binary.BigEndian, "\ufeff"+claim),
+		"\xff\xfe\x00\x00{\x00\x00\x00",
 	} {
-		id := `{"scope":"s","key":"é😀 ` + name + `"`
-		wantTyped(t, s, key, "POST", "/v1/record", encode(id+"}"), 200, `"locked":true`)
-		wantTyped(t, s, key, "PUT", "/v1/record", encode(id+`,"body":"ß"}`), 200, `"ok":true`)
-		wantTyped(t, s, key, "POST", "/v1/record", id+"}", 200, `"body":"ß"`)
-		wantTyped(t, s, key, "POST", "/v1/batch", encode(`{"operations":[{"claim":`+id+`}}]}`), 200, `"body":"ß"`)
-		wantTyped(t, s, key, "POST", "/v1/keys", encode(`{"name":"ß"}`), 201, `"name":"ß"`)
+		wantTyped(t, s, key, "POST", "/v1/record", body, 400, "UTF-16 or UTF-32; send it as UTF-8")
 	}
-	wantTyped(t, s, key, "POST", "/v1/record", "\xff\xfe\x00\x00{\x00\x00\x00", 400, "UTF-32")
-	if w := apitest.Call(t, s, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(key), "Content-Type: application/json; charset=UTF-16"); w.Code != 200 {
-		t.Error("the charset UTF-16 is refused")
+	wantTyped(t, s, key, "POST", "/v1/record", "{\"scope\":\"s\",\"key\":\"caf\xe9\"}", 400, "UTF-8")
+
+	for _, charset := range []string{"UTF-16", "utf-16le", "iso-8859-1"} {
+		w := apitest.Call(t, s, "POST", "/v1/record", claim, apitest.AsTenant(key), "Content-Type: application/json; charset="+charset)
+		assert.Equal(t, "status for "+charset, w.Code, 415)
+		if want := "send the body as UTF-8"; !strings.Contains(w.Body.String(), want) {
+			t.Errorf("response for %s = %s, want %q", charset, w.Body, want)
+		}
 	}
 }
 

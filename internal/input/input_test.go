@@ -23,9 +23,10 @@ func inUTF16(text string, order binary.AppendByteOrder) (raw []byte) {
 
 func encodings(text string) [][]byte {
 	return [][]byte{
-		[]byte(text), []byte("\ufeff" + text), []byte("\ufeff\ufeff" + text),
-		inUTF16(text, binary.LittleEndian), inUTF16("\ufeff"+text, binary.LittleEndian),
-		inUTF16(text, binary.BigEndian), inUTF16("\ufeff"+text, binary.BigEndian),
+		[]byte(text),
+		[]byte("\ufeff" + text),
+		inUTF16("\ufeff"+text, binary.LittleEndian),
+		inUTF16("\ufeff"+text, binary.BigEndian),
 	}
 }
 
@@ -63,11 +64,19 @@ func TestDecodeNamesWhatItCannotRead(t *testing.T) {
 		text, err := Decode([]byte(raw))
 		return string(text), errors.Join(err, CheckUTF8(text))
 	}, map[string]string{
-		"": "", "1": "1", "ab\x00": "ab\x00",
+		"": "", "1": "1", "ab\x00": "ab\x00", "a\ufffd": "a\ufffd", "\ufeffa\ufffd": "a\ufffd",
+		"\x00\x00\x00\x00":              "\x00\x00\x00\x00",
+		"a\x00b\x00":                    "!UTF-16 without a byte order mark",
+		"\x00a\x00b":                    "!UTF-16 without a byte order mark",
+		"a\x00\x00\x00":                 "!UTF-32",
+		"\x00\x00\x00a":                 "!UTF-32",
 		"\xff\xfe\x00\x00a\x00\x00\x00": "!UTF-32",
+		"\x00\x00\xfe\xff\x00\x00\x00a": "!UTF-32",
 		"\xff\xfea\x00\n\x00b":          "!UTF-16, but line 2",
 		"\xff\xfe\x00\xd8a\x00":         "!UTF-16, but line 1",
+		"\xfe\xff\x00a\xdc\x00":         "!UTF-16, but line 1",
 		"a\ncaf\xe9":                    "!line 2 is not UTF-8",
+		"\ufeffa\ncaf\xe9":              "!line 2 is not UTF-8",
 	})
 }
 
@@ -183,7 +192,7 @@ func FuzzInput(f *testing.F) {
 		_, _ = Size(text)
 		_, _ = Time(text, time.UTC, time.Unix(0, 0))
 		_, _ = Decode([]byte(text))
-		if text = "a" + text; utf8.ValidString(text) && !strings.Contains(text, "\x00") {
+		if text = "a" + text; utf8.ValidString(text) && !strings.ContainsAny(text, "\x00\ufffd") {
 			for _, raw := range encodings(text) {
 				if got, err := Decode(raw); err != nil || string(got) != text {
 					t.Errorf("% x: got %q, %v", raw, got, err)

@@ -7,77 +7,45 @@ package input
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 	"unicode/utf8"
-)
 
-const byteOrderMark = "\ufeff"
+	textunicode "golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
 
 // ErrTooLong is wrapped by the error for a text over its limit.
 var ErrTooLong = errors.New("it is too long")
 
-// Decode converts a text to UTF-8 without a byte order mark. It recognises UTF-16 in both byte orders, with or without the
-// mark. Text in any other encoding is not converted, and not copied.
+// Decode removes a text's byte order mark, and converts the text to UTF-8 if that mark is one of UTF-16. Any other bytes stay
+// as they are, even if they are not UTF-8.
 func Decode(raw []byte) ([]byte, error) {
-	if bytes.HasPrefix(raw, []byte("\xff\xfe\x00\x00")) || bytes.HasPrefix(raw, []byte("\x00\x00\xfe\xff")) {
-		return nil, errors.New("it is encoded as UTF-32; save it as UTF-8")
+	text, _, err := transform.Bytes(textunicode.BOMOverride(transform.Nop), raw)
+	if err != nil {
+		return nil, err
 	}
-	if order := utf16Order(raw); order != nil {
-		var err error
-		if raw, err = fromUTF16(raw, order); err != nil {
-			return nil, err
-		}
+	if startsWide(text) {
+		return nil, errors.New("it is encoded as UTF-32, or as UTF-16 without a byte order mark; save it as UTF-8")
 	}
-	// There may be several marks: a tool that reads the mark as ordinary text adds another one when it saves the file.
-	for bytes.HasPrefix(raw, []byte(byteOrderMark)) {
-		raw = raw[len(byteOrderMark):]
-	}
-	return raw, nil
-}
-
-// utf16Order returns the byte order of a UTF-16 text, or nil for any other text. A text without a byte order mark is
-// recognised only if it begins with an ASCII character, because in UTF-16 one of the two bytes of such a character is zero.
-func utf16Order(raw []byte) binary.ByteOrder {
-	switch {
-	case len(raw) < 2:
-		return nil
-	case raw[0] == 0xff && raw[1] == 0xfe, raw[0] != 0 && raw[1] == 0:
-		return binary.LittleEndian
-	case raw[0] == 0xfe && raw[1] == 0xff, raw[0] == 0 && raw[1] != 0:
-		return binary.BigEndian
-	}
-	return nil
-}
-
-func fromUTF16(raw []byte, order binary.ByteOrder) ([]byte, error) {
-	text := make([]byte, 0, len(raw)/2)
-	for len(raw) >= 2 {
-		r := rune(order.Uint16(raw))
-		size := 2
-		if utf16.IsSurrogate(r) && len(raw) >= 4 {
-			if pair := utf16.DecodeRune(r, rune(order.Uint16(raw[2:]))); pair != utf8.RuneError {
-				r = pair
-				size = 4
-			}
-		}
-		if r == 0 || utf16.IsSurrogate(r) {
-			break
-		}
-		text = utf8.AppendRune(text, r)
-		raw = raw[size:]
-	}
-	if len(raw) > 0 {
-		return nil, fmt.Errorf("it starts as UTF-16, but line %d is not valid UTF-16; save it as UTF-8",
-			1+bytes.Count(text, []byte("\n")))
+	// The conversion replaces invalid UTF-16 with U+FFFD, which would change a secret or a key unnoticed.
+	wasConverted := !bytes.HasSuffix(raw, text)
+	if before, _, found := bytes.Cut(text, []byte("\ufffd")); found && wasConverted {
+		line := 1 + bytes.Count(before, []byte("\n"))
+		return nil, fmt.Errorf("it starts as UTF-16, but line %d has an invalid character; save it as UTF-8", line)
 	}
 	return text, nil
+}
+
+// startsWide reports whether a text starts as an ASCII character does in UTF-16 or UTF-32: with a zero among its first two
+// bytes, but not with four zeros.
+func startsWide(text []byte) bool {
+	hasZero := bytes.IndexByte(text[:min(len(text), 2)], 0) >= 0
+	return hasZero && !bytes.HasPrefix(text, []byte{0, 0, 0, 0})
 }
 
 // CheckUTF8 returns an error that names the first line that is not UTF-8. It is for formats that allow no other encoding.
@@ -94,7 +62,7 @@ func CheckUTF8(text []byte) error {
 
 // Read reads all of r and decodes it. The limit applies to the decoded bytes, so that it is the same for each encoding.
 func Read(r io.Reader, limit int) ([]byte, error) {
-	longest := 2*int64(limit) + 8 // the size of such a text in UTF-16, with byte order marks
+	longest := 2*int64(limit) + 3 // enough for such a text in UTF-16 or UTF-8, with its byte order mark
 	raw, err := io.ReadAll(io.LimitReader(r, longest+1))
 	if err != nil {
 		return nil, err

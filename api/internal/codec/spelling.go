@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"bytes"
 	"regexp"
 	"strings"
 	"time"
@@ -11,19 +12,14 @@ import (
 	"github.com/syllecta/syllecta/internal/input"
 )
 
-// Text returns a JSON body in UTF-8, without a byte order mark.
+// Text returns a JSON body without its byte order mark. It converts nothing, because a conversion replaces invalid characters,
+// and two keys could then become one. The decoder rejects invalid UTF-8.
 func Text(body []byte) ([]byte, *problem.Problem) {
-	if len(body) < 2 {
-		return body, nil
+	// JSON begins with an ASCII character. In UTF-16 and UTF-32, that puts a zero among the first four bytes, even after a mark.
+	if bytes.IndexByte(body[:min(len(body), 4)], 0) >= 0 {
+		return nil, problem.InvalidJSON.New("the body is encoded as UTF-16 or UTF-32; send it as UTF-8")
 	}
-	if body[0] == '{' && body[1] != 0 { // the usual case; in little-endian UTF-16, a zero byte follows the brace
-		return body, nil
-	}
-	text, err := input.Decode(body)
-	if err != nil {
-		return nil, problem.InvalidJSON.New("the body cannot be read: %v", err)
-	}
-	return text, nil
+	return bytes.TrimPrefix(body, []byte("\ufeff")), nil
 }
 
 // readString converts a string to the canonical spelling that handlers expect, and checks it. It leaves keys and other

@@ -44,7 +44,7 @@ func ReadFiles(t *testing.T, dir string) map[string]string {
 func SavedAs(text string) []string {
 	text = strings.ReplaceAll(text, "\n", " \r\n")
 	wide := strings.Join(strings.Split(text, ""), "\x00")
-	return []string{" " + text, "\ufeff" + text, "\xff\xfe" + wide + "\x00", wide + "\x00", "\xfe\xff\x00" + wide}
+	return []string{" " + text, "\ufeff" + text, "\xff\xfe" + wide + "\x00", "\xfe\xff\x00" + wide}
 }
 
 // WriteFile writes a temporary file, and returns its path.

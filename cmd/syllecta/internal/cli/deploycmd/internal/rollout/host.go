@@ -106,6 +106,10 @@ func (h *Host) read(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+		// An unreadable file must not count as missing, because its replacement could lose a key.
+		if _, err := input.Decode(content); err != nil {
+			return fmt.Errorf("%s: %s: %w", h.Login, pathOf(h.settings, name), err)
+		}
 		if text := textOf(content); len(text) > 0 {
 			h.own[name] = text
 		}
@@ -114,7 +118,7 @@ func (h *Host) read(ctx context.Context) error {
 	return nil
 }
 
-// textOf decodes a file's content as a node does. It ignores errors, because the node itself reports a damaged file.
+// textOf decodes a file's content as a node does. It ignores errors, because Host.read has reported them.
 func textOf(content []byte) []byte {
 	text, _ := input.Decode(content)
 	return input.Lines(text)
