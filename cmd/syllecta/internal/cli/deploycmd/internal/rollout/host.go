@@ -100,25 +100,35 @@ func (h *Host) read(ctx context.Context) error {
 		return fmt.Errorf("%s: %w", h.Login, err)
 	}
 
-	h.own = machine.Bundle{}
-	for name := range machine.SettingFor {
-		content, err := h.file(ctx, pathOf(h.settings, name))
-		if err != nil {
-			return err
-		}
-		// An unreadable file must not count as missing, because its replacement could lose a key.
-		if _, err := input.Decode(content); err != nil {
-			return fmt.Errorf("%s: %s: %w", h.Login, pathOf(h.settings, name), err)
-		}
-		if text := textOf(content); len(text) > 0 {
-			h.own[name] = text
-		}
+	if err := h.readOwn(ctx); err != nil {
+		return err
 	}
 	h.copy, _ = clusterfile.Parse(h.files[copyPath]) // a damaged copy counts as missing
 	return nil
 }
 
-// textOf decodes a file's content as a node does. It ignores errors, because Host.read has reported them.
+// readOwn reads the machine's certificates and secrets.
+func (h *Host) readOwn(ctx context.Context) error {
+	h.own = machine.Bundle{}
+	for name := range machine.SettingFor {
+		path := pathOf(h.settings, name)
+		content, err := h.file(ctx, path)
+		if err != nil {
+			return err
+		}
+		// A file in another encoding must not count as missing, because its replacement could lose a key.
+		text, err := input.Decode(content)
+		if err != nil {
+			return fmt.Errorf("%s: %s: %w", h.Login, path, err)
+		}
+		if len(text) > 0 {
+			h.own[name] = input.Lines(text)
+		}
+	}
+	return nil
+}
+
+// textOf decodes a file's content as a node does. It ignores errors, because readOwn has reported them.
 func textOf(content []byte) []byte {
 	text, _ := input.Decode(content)
 	return input.Lines(text)

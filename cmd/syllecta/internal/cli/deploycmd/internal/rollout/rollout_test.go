@@ -157,6 +157,16 @@ func TestNoMachineLosesAKEK(t *testing.T) {
 	}
 }
 
+func TestKEKInAnotherEncodingIsNotTakenForMissing(t *testing.T) {
+	t.Parallel()
+	const path = machine.ConfigDir + machine.KEK
+	h := memberA(t, "", map[string]string{path: "k\x00e\x00y\x00"})
+	err := h.readOwn(t.Context())
+	if want := path + ": it is encoded as"; err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("readOwn = %v, want an error with %q", err, want)
+	}
+}
+
 func TestRevisions(t *testing.T) {
 	t.Parallel()
 	const edited = nodeA + "log_level = 'warn'"
