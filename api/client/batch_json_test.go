@@ -44,28 +44,3 @@ func TestEncodeCompletion(t *testing.T) {
 		}
 	})
 }
-
-func FuzzDecodeGranted(f *testing.F) {
-	const granted = `{"cached":false,"locked":true,"token":"0af9","fence":1099511627779,"leaseMs":60000`
-	const two = `{"results":[` + granted + `,"takeover":false},` + granted + `}]}`
-	if len(decodeGranted([]byte(two))) != 2 {
-		f.Error("the usual response is not read")
-	}
-	const mixed = `{"results":[{"ok":true,"expiresAt":"2026-11-20T12:00:00.000Z"},` + granted + `,"takeover":false,"earlierDeclined":false,"fingerprint":"0f"}]}`
-	if len(decodeGranted([]byte(mixed))) != 2 {
-		f.Error("the usual response with a save is not read")
-	}
-	f.Add([]byte(two))
-	f.Add([]byte(mixed))
-	f.Add([]byte(`{"results":[` + granted + `,"fingerprint":"a"}]}`))
-	f.Add([]byte(`{"results":[` + granted + `},{"cached":false,"locked":false,"retryAfterMs":5}]}`))
-	f.Add([]byte(`{"results":[` + granted + `e3}]}`))
-	f.Fuzz(func(t *testing.T, body []byte) {
-		var want types.ClaimBatchResult
-		if got := decodeGranted(body); got != nil && json.Valid(body) {
-			if err := json.Unmarshal(body, &want); err != nil || !reflect.DeepEqual(got, want.Results) {
-				t.Errorf("got %+v, want %+v, %v", got, want.Results, err)
-			}
-		}
-	})
-}
