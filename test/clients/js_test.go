@@ -16,7 +16,6 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/internal/assert"
-	"github.com/syllecta/syllecta/test/testcluster"
 )
 
 var (
@@ -68,18 +67,6 @@ func TestTypeScript(t *testing.T) {
 			runNodeSuite(t, "dist/"+suite+".test.js", tls)
 		})
 	}
-}
-
-// TestUndici checks that importing undici leaves batching on, and that the client uses a program's own global dispatcher. The client
-// recognizes the default dispatcher by the internals of undici, so the stage long-clients runs this test on each supported Node.
-func TestUndici(t *testing.T) {
-	testcluster.Nightly(t)
-	t.Parallel()
-	typeScript.require(t)
-	if _, err := os.Stat("js/undici/node_modules"); err != nil {
-		testcluster.Missing(t, "the versions of undici are not installed: npm ci --prefix js/undici")
-	}
-	runNodeSuite(t, "undici/undici.test.js", startTLSProxy(t))
 }
 
 // runNodeSuite runs a test file below the directory js with a new tenant, and with additional environment variables.

@@ -30,6 +30,19 @@ describe("connections", { concurrency: true }, () => {
   })
 
   for (const [name, options] of [["node:http", { batching: false }], ["fetch", { fetch }]] as const) {
+    test(`a connection without a response is closed, and the request is repeated, through ${name}`, async () => {
+      const closed = latch()
+      let requests = 0
+      const servers = await listen((req, res) => {
+        requests++
+        if (requests === 1) req.socket.on("close", () => closed.open())
+        else res.end(grant)
+      })
+      const { lock } = await new Syllecta({ servers, ...options }).claim("s", "k")
+      assert.equal(lock?.fence, 1)
+      await closed
+    })
+
     test(`a large result that keeps arriving outlasts the timeout of an attempt, through ${name}`, async () => {
       const part = "x".repeat(8 << 10)
       const parts = 28

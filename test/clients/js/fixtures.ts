@@ -36,6 +36,3 @@ export async function listen(listener: RequestListener) {
 export function post(url: string, key: string, init: RequestInit = {}) {
   return fetch(url, { method: "POST", headers: { "idempotency-key": key, "content-type": "application/json" }, body: '{"amount":1}', ...init })
 }
-
-/** dispatcherSlot is the global in which this Node's fetch looks for its dispatcher. It changed with undici 8, in Node 26. */
-export const dispatcherSlot: symbol = Symbol.for(`undici.globalDispatcher.${parseInt(process.versions.undici) >= 8 ? 2 : 1}`)

@@ -1,13 +1,12 @@
 // Programs that hook into the client: by their own transport, or by a subclass. The tests change globals, so they run in turn.
 import assert from "node:assert/strict"
 import { AsyncLocalStorage } from "node:async_hooks"
-import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import http from "node:http"
 import { text } from "node:stream/consumers"
 import { test, type TestContext } from "node:test"
 import { Syllecta, type Claim, type ClaimOptions, type ClientOptions, type Key, type OnceOptions, type Work } from "syllecta"
 import { idempotency } from "syllecta/fetch"
-import { dispatcherSlot, listen, mustNotRun, newKey, untilState } from "./fixtures.js"
+import { listen, mustNotRun, newKey, untilState } from "./fixtures.js"
 import { syllecta } from "./shop.js"
 
 const tenant = new AsyncLocalStorage<string>()
@@ -31,40 +30,21 @@ function callAll(options: ClientOptions): Promise<unknown[]> {
 const original = { fetch, request: http.request }
 const withTenant = (url: string, init: RequestInit): Promise<Response> => original.fetch(url, { ...init, headers: { ...init.headers, "x-tenant": tenant.getStore() } })
 
-const hooks: Record<string, (t: TestContext) => ClientOptions | Promise<ClientOptions>> = {
+const hooks: Record<string, (t: TestContext) => ClientOptions> = {
   "its own fetch": () => ({ fetch: withTenant }),
-  "a replaced fetch"(t) {
+  "a replaced fetch that it passes"(t) {
     t.mock.method(globalThis, "fetch", withTenant)
-    return {}
+    return { fetch: (url, init) => fetch(url, init) }
   },
   "a replaced http.request"(t) {
     t.mock.method(http, "request", (...args: Parameters<typeof http.request>) => original.request(...args).setHeader("x-tenant", tenant.getStore()))
     return {}
   },
-  "the diagnostics channel of fetch"(t) {
-    const add = ({ request }: { request: { addHeader(name: string, value: string): void } }): void => request.addHeader("x-tenant", tenant.getStore())
-    subscribe("undici:request:create", add)
-    t.after(() => unsubscribe("undici:request:create", add))
-    return {}
-  },
-  async "a global dispatcher"(t) {
-    await (await fetch(servers)).text()
-    const plain = globalThis[dispatcherSlot]
-    globalThis[dispatcherSlot] = plain.compose((next) => (options, handler) => next({ ...options, headers: { ...options.headers, "x-tenant": tenant.getStore() } }, handler))
-    t.after(() => (globalThis[dispatcherSlot] = plain))
-    return {}
-  },
 }
-
-test("the default dispatcher, which fetch leaves behind, is no hook", async () => {
-  await (await fetch(servers)).text()
-  await callAll({})
-  assert.ok(paths.has("/v1/batch"), `no batch among the requests: ${[...paths]}`)
-})
 
 for (const [name, hook] of Object.entries(hooks)) {
   test(`with ${name}, each request leaves in its caller's context, unless the program asks for batches`, async (t) => {
-    const options = await hook(t)
+    const options = hook(t)
     assert.deepEqual(await callAll(options), tenants)
     await callAll({ ...options, batching: true })
     assert.ok(paths.has("/v1/batch"))

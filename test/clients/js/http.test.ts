@@ -1,4 +1,4 @@
-// What users of fetch rely on, although Node's requests go through node:http. The tests change globals, so they run in turn.
+// Node's requests, which go through node:http. The tests change globals, so they run in turn.
 import assert from "node:assert/strict"
 import { execFile } from "node:child_process"
 import { once } from "node:events"
@@ -10,7 +10,7 @@ import { test } from "node:test"
 import { promisify } from "node:util"
 import { HttpsProxyAgent } from "https-proxy-agent"
 import { Syllecta } from "syllecta"
-import { dispatcherSlot, listen } from "./fixtures.js"
+import { listen } from "./fixtures.js"
 
 const sockets: Socket[] = []
 let viaFetch = false
@@ -34,31 +34,12 @@ test("a response that is cut off or too large is none", async () => {
   for (const key of ["cut", "huge"]) await assert.rejects(new Syllecta({ servers, timeoutMs: 300 }).get("s", key), { code: "unavailable" })
 })
 
-test("a replaced fetch is used", async (t) => {
-  const original = fetch
-  t.mock.method(globalThis, "fetch", (url, init) => original(url, init))
-  assert.equal(await usesFetch(), true)
-})
-
-test("a global dispatcher is used, unless it is the default", async () => {
-  await (await fetch(servers)).text()
-  assert.equal(await usesFetch(), false)
-  const plain = globalThis[dispatcherSlot]
-  const Agent = plain.constructor
-  for (const dispatcher of [new Agent({ connect: { timeout: 60_000 } }), new (class Proxying extends Agent {})(), plain.compose((next) => (options, handler) => next(options, handler))]) {
-    globalThis[dispatcherSlot] = dispatcher
-    assert.equal(await usesFetch(), true)
-  }
-  globalThis[dispatcherSlot] = plain
-})
-
-test("a dispatcher that an older undici has configured is not mistaken for the default", async (t) => {
-  await (await fetch(servers)).text()
-  const legacySlot = Symbol.for("undici.globalDispatcher.1")
-  const plain = globalThis[legacySlot]
-  t.after(() => (globalThis[legacySlot] = plain))
-  globalThis[legacySlot] = plain.compose((next) => (options, handler) => next(options, handler))
-  assert.equal(await usesFetch(), true)
+test("a replaced fetch is used only through the option", async (t) => {
+  const replaced = t.mock.method(globalThis, "fetch")
+  await client.get("s", "k")
+  assert.equal(replaced.mock.callCount(), 0)
+  await new Syllecta({ servers, fetch: (url, init) => fetch(url, init) }).get("s", "k")
+  assert.equal(replaced.mock.callCount(), 1)
 })
 
 test("with a CA file, a proxy agent in https.globalAgent is used", async (t) => {

@@ -27,7 +27,7 @@ const { syllecta } = await import("./copied/observe-typescript.js")
 async function sendsBatches(client: Syllecta): Promise<boolean> {
   spans.reset()
   await Promise.all(Array.from({ length: 50 }, () => client.once("many", newKey(), () => 1)))
-  return spans.getFinishedSpans().some(({ attributes }) => attributes["url.path"] === "/v1/batch")
+  return spans.getFinishedSpans().some(({ attributes }) => String(attributes["url.full"]).endsWith("/v1/batch"))
 }
 
 test("each call is a span below the caller's, and is counted", async () => {

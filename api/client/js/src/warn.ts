@@ -1,15 +1,17 @@
+import { hasNodeModules, inNode } from "./plain.js"
+
 export function warn(scope: string, message: string): void {
   log(`in the scope ${JSON.stringify(scope)}, ${message}`)
 }
 
-/** The client warns only in Node. In Deno, for example, the client takes even the runtime's own fetch for a hook. */
-let hookNeedsWarning = Boolean(globalThis.process?.getBuiltinModule) && !("Deno" in globalThis || "Bun" in globalThis)
+/** The client warns only in Node. Elsewhere, batches are off even without a hook. */
+let hookNeedsWarning = inNode && hasNodeModules()
 
 /** warnOfHook says, once in a process, that batches are off although the program has not asked for that. */
 export function warnOfHook(): void {
   if (!hookNeedsWarning) return
   hookNeedsWarning = false
-  const cause = "something has hooked into fetch or node:http, as OpenTelemetry's instrumentation does"
+  const cause = "something has hooked into node:http, as OpenTelemetry's instrumentation does"
   log(`batches are off, which slows concurrent calls, because ${cause}; pass batching: true if the hook treats all callers alike, or else false`)
 }
 
