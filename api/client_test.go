@@ -17,7 +17,6 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/types"
-	"github.com/syllecta/syllecta/fsm"
 )
 
 // TestClient calls all methods of the Go client. Together they use every route, except those for providers and monitoring.
@@ -26,7 +25,6 @@ func TestClient(t *testing.T) {
 	n, key := fakenode.New(t, "n1")
 	n.BackupParts = []string{"a backup"}
 	s := apitest.NewSourceServer(t, n)
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
 	unused := map[string]bool{}
 	for _, rt := range s.Routes() {
 		if (rt.Role == pipeline.RoleTenant || rt.Role == pipeline.RoleAdmin) && !rt.Ingress {

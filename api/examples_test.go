@@ -138,7 +138,6 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 	event := "/v1/events/" + field(send("GET", "/v1/events?status=queued&limit=1", ""), "eventId")
 	send("GET", event, "")
 	send("POST", event+"/ignore", "")
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	send("POST", event+"/forget", "")
 	send("POST", event+"/replay", "")
 	send("POST", "/v1/replays", `{"provider":"stripe","status":"queued","dryRun":true}`)
@@ -176,7 +175,6 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 	apitest.Call(t, s, "PATCH", "/v1/admin/tenants/shop", `{"status":"suspended"}`, apitest.AsAdmin)
 	send("DELETE", "/v1/admin/tenants/shop", "")
 
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
 	laptop := source + "/destinations/laptop"
 	apitest.Call(t, s, "POST", source+"/destinations", `{"name":"laptop","callbackUrl":"listener"}`, apitest.AsTenant(key))
 	send("POST", laptop+"/test", `{"body":"eyJpZCI6ImV2dF8xIiwidHlwZSI6Imludm9pY2UucGFpZCJ9"}`)

@@ -97,7 +97,7 @@ func TestOpenAPIIsServed(t *testing.T) {
 	assert.Equal(t, "Cache-Control", w.Header().Get("Cache-Control"), "public, max-age=3600")
 }
 
-// describedLimit is the size of a route's largest body at the newest feature level.
+// describedLimit is the size of a route's largest body.
 func describedLimit(rt *pipeline.RouteInfo) int64 {
 	if rt.Ingress && rt.Limit > 0 {
 		return webhook.MaxBodyBytes

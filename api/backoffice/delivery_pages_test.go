@@ -18,7 +18,6 @@ const stripePage = apitest.SourcePages + "/src_stripe_default"
 // withDestinations returns a gateway whose source has further destinations, and a browser of its tenant.
 func withDestinations(t *testing.T, names ...string) (*apitest.Gateway, *apitest.Browser) {
 	g := apitest.NewGateway(t, nil)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.FeatureLevel, Version: "0.7.0"})
 	for _, name := range names {
 		addDestination(t, g, name, "*")
 	}

@@ -21,7 +21,6 @@ import (
 func TestIncompleteFormsChangeNothing(t *testing.T) {
 	t.Parallel()
 	n, key := fakenode.New(t, "n1")
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	s := apitest.NewSourceServer(t, n)
 	apitest.MakeSource(t, s, key, `{"provider":"stripe","secrets":["`+apitest.StripeKey+`"],"callbackUrl":"https://shop.example/in","maxPerSecond":7}`)
 	n.Apply(fsm.PutPlan{Plan: fsm.Plan{Name: "gold", MonthlyClaims: 5}})
@@ -138,7 +137,6 @@ func TestSlowLargeFormsKeepNobodyElseOut(t *testing.T) {
 		}
 		return begun
 	}
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	gone := apitest.SignedIn(t, s, fakenode.AdminToken)
 	copied := gone.Cookie
 	gone.Want(gone.Send("POST", "/backoffice/sign-out", nil), 303)

@@ -9,7 +9,6 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/listeners"
 	"github.com/syllecta/syllecta/api/types"
-	"github.com/syllecta/syllecta/fsm"
 )
 
 func TestPagesSayWhetherAListenerIsConnected(t *testing.T) {
@@ -18,7 +17,6 @@ func TestPagesSayWhetherAListenerIsConnected(t *testing.T) {
 		const source, page = "/v1/sources/src_stripe_default", apitest.SourcePages + "/src_stripe_default"
 		hub := new(listeners.Hub)
 		g := apitest.NewGateway(t, func(c *api.Config) { c.Listeners = hub })
-		g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
 		go hub.Run(t.Context(), g.Node)
 		synctest.Wait()
 		b := apitest.SignedIn(t, g.Server, g.Key)

@@ -10,7 +10,6 @@ import (
 
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/types"
-	"github.com/syllecta/syllecta/fsm"
 )
 
 func TestSignatureFieldsOfNewSource(t *testing.T) {
@@ -35,7 +34,6 @@ func TestSignatureFieldsOfNewSource(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			g := apitest.NewGateway(t, nil)
-			g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 			b := apitest.SignedIn(t, g.Server, g.Key)
 			const page = apitest.SourcePages + "/new?provider=generic"
 			form := fillForm(b, page, "secret=s&callbackUrl=https://shop.example/in&"+c.typed)
@@ -75,7 +73,6 @@ func TestSignatureFieldsKeepOtherOptions(t *testing.T) {
 		for _, destinations := range []string{"one", "several"} {
 			t.Run(c.name+"/"+destinations, func(t *testing.T) {
 				g := apitest.NewGateway(t, nil)
-				g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 				b := apitest.SignedIn(t, g.Server, g.Key)
 				source := apitest.MakeSource(t, g.Server, g.Key, `{"provider":"generic","options":`+c.stored+`}`)
 				page := apitest.SourcePages + "/" + source.ID

@@ -7,7 +7,6 @@ import (
 
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/types"
-	"github.com/syllecta/syllecta/fsm"
 )
 
 // sourceControl matches a form or a link to a question that would change a source or its events.
@@ -17,7 +16,6 @@ func TestReaderOfSourcesSeesNoControlsAndNoTokens(t *testing.T) {
 	t.Parallel()
 	const source, page = "/v1/sources/src_stripe_default", apitest.SourcePages + "/src_stripe_default"
 	g := apitest.NewGateway(t, nil)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level10, Version: "0.10.0"})
 	apitest.Ask[types.Source](t, g, "PATCH", source, `{"callbackUrl":"https://shop.example/TOKEN","raw":true,"headers":{"X-Key":"a"}}`)
 	key := apitest.Ask[types.Key](t, g, "POST", "/v1/keys", `{"name":"support","scopes":["webhooks:read","events:read"]}`)
 	reader := apitest.SignedIn(t, g.Server, key.Secret)
@@ -51,7 +49,6 @@ func TestPagesOfSourcesNameTheMissingScope(t *testing.T) {
 	t.Parallel()
 	const page = apitest.SourcePages + "/src_stripe_default"
 	g := apitest.NewGateway(t, nil)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level10, Version: "0.10.0"})
 	for _, tc := range []struct{ has, path, needs string }{
 		{"webhooks:listen", apitest.SourcePages, "webhooks:read"},
 		{"webhooks:listen", page, "webhooks:read"},

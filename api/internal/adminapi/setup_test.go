@@ -34,7 +34,6 @@ func TestPlanSetupHasAllLimits(t *testing.T) {
 func TestSetUp(t *testing.T) {
 	t.Parallel()
 	n, demoKey := fakenode.New(t, "n1")
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	s := apitest.NewSourceServer(t, n)
 	key, _ := apikey.New(rand.Reader)
 	next, _ := apikey.New(rand.Reader)
@@ -116,7 +115,6 @@ func TestSetUp(t *testing.T) {
 func TestSetUpShowsThatAQueryChanges(t *testing.T) {
 	t.Parallel()
 	n, _ := fakenode.New(t, "n1")
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	s := apitest.NewSourceServer(t, n)
 	var got types.SetupResult
 	for _, query := range []string{"t=1", "t=2"} {
@@ -135,7 +133,6 @@ func TestSetUpShowsThatAQueryChanges(t *testing.T) {
 func TestSetUpBringsNoForgottenKeyBack(t *testing.T) {
 	t.Parallel()
 	n, _ := fakenode.New(t, "n1")
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	s := apitest.NewSourceServer(t, n)
 	revoked, _ := apikey.New(rand.Reader)
 	kept, _ := apikey.New(rand.Reader)

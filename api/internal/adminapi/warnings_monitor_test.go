@@ -74,7 +74,6 @@ func TestOnlyTheOperatorsWarningsAreExported(t *testing.T) {
 func TestDisabledDestinations(t *testing.T) {
 	t.Parallel()
 	n := newTroubledNode(t)
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	wantExported(t, n.Server, exportedLate, exportedFailed, exportedFailing)
 
 	changeSource(n, "stripe", "default", func(s *fsm.Source) { s.Disabled = true })

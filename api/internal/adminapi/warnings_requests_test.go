@@ -68,7 +68,6 @@ func TestRefusingSourceIsExportedUnlessDisabled(t *testing.T) {
 func TestRefusingSourceIsExportedWhileADestinationNeedsIt(t *testing.T) {
 	t.Parallel()
 	g := newReportingGateway(t)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
 	const destinations = "/v1/sources/src_stripe_default/destinations"
 	apitest.Ask[types.Destination](t, g, "POST", destinations, `{"name":"billing","callbackUrl":"https://b.example"}`)
 	apitest.Ask[types.Destination](t, g, "POST", destinations, `{"name":"listen_a","callbackUrl":"listener"}`)

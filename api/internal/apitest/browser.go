@@ -7,10 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/syllecta/syllecta/api"
-	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/types"
-	"github.com/syllecta/syllecta/fsm"
 )
 
 // Browser sends requests to the Backoffice of a server, and keeps the session cookie between them.
@@ -98,16 +95,6 @@ const (
 	OwnLinks   = "/v1/sign-in-links"
 	DemoPage   = "/backoffice/t/demo"
 )
-
-// PairAtLevel5 returns a pair at feature level 5 whose follower forwards requests. As in every Pair, later changes at the
-// leader never reach the follower.
-func PairAtLevel5(t *testing.T) *Pair {
-	p := NewPair(t, api.FollowersForward)
-	for _, n := range []*fakenode.Node{p.Leader, p.Follower} {
-		n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
-	}
-	return p
-}
 
 // NewLink creates a sign-in link by a POST to path. It returns the link's id, and the part of the link's URL that begins
 // with "/backoffice/".

@@ -125,7 +125,6 @@ const StoredByMiddleware = "2bd806c97f0e00af1a1fc3328fa763a9:order-2001"
 // The node also has records and an event with similar names.
 func NewSearchedNode(t *testing.T) *EventNode {
 	n := NewEventNode(t)
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	send := func(method, scope, key, rest string) {
 		t.Helper()
 		body := fmt.Sprintf(`{"scope":%q,"key":%q,%s}`, scope, key, rest)

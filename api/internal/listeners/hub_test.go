@@ -28,7 +28,6 @@ var destination = &fsm.Source{Tenant: 1, PublicID: "dst_1"}
 // leading returns a running hub, and its node, which has a temporary destination. stepDown ends the node's term.
 func leading(t *testing.T) (h *Hub, n *fakenode.Node, stepDown func()) {
 	n, _ = fakenode.New(t, "n1")
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
 	s := fsm.Source{
 		Tenant: destination.Tenant, PublicID: "src_1", Provider: "stripe", Name: fsm.DefaultSourceName,
 		DedupeWindowMs: fsm.DefaultDedupeWindowMs,

@@ -20,7 +20,6 @@ func TestOutcomes(t *testing.T) {
 	g.AddSource(t, fsm.Source{Provider: "stripe", Name: "off", Disabled: true}, apitest.Secret)
 	g.AddSource(t, fsm.Source{Provider: "braintree"}, "public|private")
 	g.Node.BackupParts = []string{"backup"}
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level9, Version: "0.9.0"})
 	const (
 		record, sources, webhooks = "/v1/record", "/v1/sources", "/v1/webhooks/stripe"
 		tenants                   = "/v1/admin/tenants"

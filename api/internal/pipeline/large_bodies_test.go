@@ -91,8 +91,6 @@ func TestLargeWebhooks(t *testing.T) {
 func TestLargeWebhookIsForwarded(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewWebhookPair(t, api.FollowersRedirect)
-	p.Leader.Apply(apitest.ToCompressingLevel)
-	p.Follower.Apply(apitest.ToCompressingLevel)
 	p.LeaderAPI.Pipeline.TenantBytes().Most = 1 << 20 // a large body does not count there
 	apitest.WantBody(t, p.Post(t, apitest.StripeRoute, largeStripeEvent("evt_1")), 200, apitest.AcceptedReceipt)
 	apitest.WantBody(t, p.Post(t, "/v1/webhooks/stripe", largeStripeEvent("evt_1"), apitest.AsTenant(p.Key)), 200, apitest.CachedReceipt)
@@ -103,7 +101,6 @@ func TestLargeWebhookIsForwarded(t *testing.T) {
 func TestSlowLargeWebhookGivesWay(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, func(c *api.Config) { c.RequestTimeout = time.Minute })
-	g.Node.Apply(apitest.ToCompressingLevel)
 	g.Server.Pipeline.TightenLargeMemory(20*time.Millisecond, 1)
 	server := httptest.NewServer(g.Server)
 	defer server.Close()
@@ -134,7 +131,6 @@ func TestLargeWebhookNeedsFreeMemory(t *testing.T) {
 		c.RequestTimeout = 100 * time.Millisecond
 		c.Memory = func() cluster.Memory { return cluster.Memory{Used: 12 << 20, Budget: 16 << 20} }
 	})
-	g.Node.Apply(apitest.ToCompressingLevel)
 	apitest.WantProblem(t, g.Post(t, apitest.StripeRoute, largeStripeEvent("evt_1")), problem.Busy)
 	wantNoLargeMemory(t, g.Server)
 }
@@ -143,7 +139,6 @@ func TestLargeWebhookNeedsFreeMemory(t *testing.T) {
 func TestLargeWebhookToNobodyReservesNothing(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	g.Node.Apply(apitest.ToCompressingLevel)
 	g.Server.Pipeline.LargeRequests().Most = 0
 	body := strings.Repeat(" ", apitest.WebhookBodyBytes+1)
 	apitest.WantProblem(t, g.Post(t, "/v1/t/nobody/webhooks/stripe", body), problem.UnknownTenant)
@@ -156,10 +151,7 @@ func TestLargeWebhookToNobodyReservesNothing(t *testing.T) {
 func TestLargeWebhookToASourceThatTheFollowerLacks(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewWebhookPair(t, api.FollowersForward)
-	p.Leader.Apply(apitest.ToCompressingLevel)
-	p.Follower.Apply(apitest.ToCompressingLevel)
 	later, _ := fakenode.New(t, "n2")
-	later.Apply(apitest.ToCompressingLevel)
 	apitest.AddSource(t, []*fakenode.Node{p.Leader, later}, fsm.Source{Provider: "stripe", Name: "new"}, apitest.Secret)
 	p.Follower.Latest = later.Machine
 	apitest.WantBody(t, p.Post(t, apitest.StripeRoute+"?source=new", largeStripeEvent("evt_1")), 200, apitest.AcceptedReceipt)
@@ -168,7 +160,6 @@ func TestLargeWebhookToASourceThatTheFollowerLacks(t *testing.T) {
 func TestOneAddressLeavesPlacesForLargeWebhooks(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, func(c *api.Config) { c.RequestTimeout = time.Minute })
-	g.Node.Apply(apitest.ToCompressingLevel)
 	g.Server.Pipeline.LargeRequests().Most = 2 * (pipeline.MaxLargePerAddress + 1)
 	var stalled sync.WaitGroup
 	defer stalled.Wait()

@@ -28,6 +28,7 @@ func otherTenantsBackup(t *testing.T, slug string) *fakenode.Node {
 	t.Helper()
 	n, _ := fakenode.New(t, "backup")
 	n.Machine = fakenode.NewMachine()
+	n.Upgrade()
 	n.Apply(fsm.Init{ClusterID: "test", KeyHashSecret: fakenode.KeySecret})
 	n.Apply(fsm.CreateTenant{PublicID: "ten_other", Slug: slug, Name: "Other"})
 	body := `{"scope":"s","key":"k","body":"` + restoredResult + `"}`
@@ -108,7 +109,6 @@ func (n restoringAfterProposal) Propose(ctx context.Context, calls ...cluster.Ca
 
 func TestRestoreBetweenTheEntriesOfAWebhook(t *testing.T) {
 	g := apitest.NewGateway(t, nil)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.FeatureLevel, Version: "0.11.0"})
 	g.AddSource(t, fsm.Source{Provider: "msgraph"}, apitest.Secret)
 	backup := otherTenantsBackup(t, "shop")
 	g.Server.Attach(restoringAfterProposal{g.Node, sync.OnceFunc(func() { g.Node.ReplaceState(backup) })})
@@ -223,7 +223,7 @@ func tenantsLinkSession(t *testing.T, leader, at *apitest.Server) *apitest.Brows
 
 func TestLinkAtAFollowerThatLacksTheRestoredState(t *testing.T) {
 	const page = apitest.DemoPage + "/record?scope=s&key=k"
-	p := apitest.PairAtLevel5(t)
+	p := apitest.NewPair(t, api.FollowersForward)
 	b := tenantsLinkSession(t, p.LeaderAPI, p.FollowerAPI)
 	b.Want(b.Send("GET", page, nil), http.StatusOK)
 
@@ -234,7 +234,7 @@ func TestLinkAtAFollowerThatLacksTheRestoredState(t *testing.T) {
 }
 
 func TestLinkAtAFollowerOfAnOlderRelease(t *testing.T) {
-	p := apitest.PairAtLevel5(t)
+	p := apitest.NewPair(t, api.FollowersForward)
 	p.BeforeAnswer = func(_ http.ResponseWriter, r *http.Request) bool {
 		r.Header.Del("Syllecta-Link-Tenant")
 		r.Header.Set(apitest.HopsHeader, "1")

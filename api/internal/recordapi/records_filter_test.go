@@ -21,7 +21,6 @@ import (
 // newChargedNode has a failed charge of 20 November. All others are of the 21st. "twice" and "again" were taken over from <w1>.
 func newChargedNode(t *testing.T) *apitest.EventNode {
 	n := apitest.NewEventNode(t)
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	send := func(method, key, rest string) {
 		t.Helper()
 		body := fmt.Sprintf(`{"scope":"charges","key":%q,%s}`, key, rest)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
-	"github.com/syllecta/syllecta/fsm"
 )
 
 // TestCompletedRecordKeepsItsLock: a list and a read name the lock of a completed record, if it had one. A replay does not.
@@ -16,7 +15,6 @@ func TestCompletedRecordKeepsItsLock(t *testing.T) {
 	n, key := fakenode.New(t, "n1")
 	s := apitest.NewServer(t, n, nil)
 	auth := apitest.AsTenant(key)
-	n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level5, Version: "0.5.0"})
 	apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"a","owner":"first","lockMs":1000}`, auth)
 	n.Advance(2 * time.Second)
 	apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"a","owner":"second"}`, auth)

@@ -222,7 +222,6 @@ func TestAuditIsVerifiedWhileTenantsAreDeleted(t *testing.T) {
 		"a deletion in every pass": {tenantapi.AuditPasses, false, 0},
 	} {
 		n := apitest.NewGateway(t, nil).Node
-		n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 		var tenants []fsm.TenantID
 		for i := range total {
 			create := fsm.CreateTenant{PublicID: fmt.Sprint("ten_t", i), Slug: fmt.Sprint("shop", i)}

@@ -108,7 +108,6 @@ func TestDeleteTenant(t *testing.T) {
 func TestLinksOfADeletedTenantDoNotOpenItsSuccessor(t *testing.T) {
 	t.Parallel()
 	g := apitest.NewGateway(t, nil)
-	g.Node.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
 	signIn := func() *apitest.Browser {
 		_, link := apitest.NewLink(t, g.Server, apitest.AdminLinks, apitest.AsAdmin, `{"tenant":"demo"}`)
 		return apitest.ByLink(t, g.Server, link)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -50,10 +51,8 @@ func TestControlOnARealNode(t *testing.T) {
 		}
 	}
 	all := strings.Join(actions, " ")
-	const want = "plan.put tenant.update key.create tenant.update tenant.update plan.delete"
-	if all != want && all != "tenant.create key.create "+want { // the level may have been there for these
-		t.Errorf("audited: %s", all)
-	}
+	const want = "tenant.create key.create plan.put tenant.update key.create tenant.update tenant.update plan.delete"
+	assert.Equal(t, "audited actions", all, want)
 	testcluster.Eventually(t, "the use of the key to be noted", func() bool {
 		_, body := c.Do("GET", "/v1/admin/tenants/acme/keys", "", fakenode.AdminToken)
 		return strings.Contains(body, `"lastUsedAt":"`)

@@ -84,9 +84,6 @@ func TestOwnerRevokesARunawayKey(t *testing.T) {
 			t.Run(way+" at the "+node, func(t *testing.T) {
 				t.Parallel()
 				p := apitest.NewPair(t, api.FollowersForward)
-				for _, n := range []*fakenode.Node{p.Leader, p.Follower} {
-					n.Apply(fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"})
-				}
 				rejected := runAway(t, p)
 				s := p.LeaderAPI
 				if node == "follower" {
