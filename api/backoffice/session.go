@@ -10,6 +10,8 @@ import (
 	"path"
 	"strings"
 	"time"
+
+	"github.com/syllecta/syllecta/api/internal/signin"
 )
 
 const (
@@ -30,7 +32,7 @@ const (
 
 // session is the content of the session cookie. The cluster stores only which sessions have ended.
 type session struct {
-	Caller
+	signin.Caller
 	// UsedAt is the time of the user's last click. EndsAt is the time at which the session ends even if the user stays
 	// active. Both are in Unix seconds.
 	UsedAt int64 `json:"u"`
@@ -39,7 +41,7 @@ type session struct {
 	Recent []string `json:"recent,omitzero"`
 	// Unended lists earlier sessions of this browser that could not be ended when the user signed in again. They are ended
 	// together with this session.
-	Unended []Caller `json:"unended,omitzero"`
+	Unended []signin.Caller `json:"unended,omitzero"`
 }
 
 // seal encodes v as JSON and signs it with an HMAC. Anybody can read the result, but only the nodes of this cluster can

@@ -11,6 +11,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/internal/phrase"
+	"github.com/syllecta/syllecta/api/internal/signin"
 )
 
 // home redirects to the first page that the visitor may see. If the cluster has no tenant, that is the form for a new
@@ -32,11 +33,11 @@ func signIn(ctx context.Context, v *visit) (page, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := Caller{MadeAt: v.b.cfg.Now().Unix(), Session: "ses_" + rand.Text()}
+	c := signin.Caller{MadeAt: v.b.cfg.Now().Unix(), Session: "ses_" + rand.Text()}
 	switch who.Role {
 	case "admin":
 	case "operator":
-		c.Tenant = Operator
+		c.Tenant = signin.Operator
 		c.Key = v.b.cfg.OperatorID()
 	default:
 		c.Tenant = who.Tenant.Slug
@@ -67,16 +68,13 @@ func (p problem) Expired() string {
 	return ""
 }
 
-// SignOutPath is a route of the API. A DELETE request to it ends the Caller's session.
-const SignOutPath = "/v1/internal/session"
-
 // endSessionsTimeout is how long a sign-in waits for the browser's earlier sessions to end.
 const endSessionsTimeout = 5 * time.Second
 
 // begin signs the caller in, and ends the browser's earlier sessions. Ending a session fails if the cluster has no leader,
 // but the admin must be able to sign in even then. So begin ignores such failures. It lists the remaining sessions in the
 // new cookie, so that they are ended later, together with the new session.
-func (v *visit) begin(c Caller, lifetime time.Duration) {
+func (v *visit) begin(c signin.Caller, lifetime time.Duration) {
 	ctx, cancel := context.WithTimeout(v.r.Context(), endSessionsTimeout)
 	defer cancel()
 	unended, _ := v.endSessions(ctx)
@@ -101,7 +99,7 @@ func signOut(ctx context.Context, v *visit) (page, error) {
 
 // endSessions ends the sessions in the request's cookie. It returns the sessions that it could not end, oldest first, and
 // the last error.
-func (v *visit) endSessions(ctx context.Context) (unended []Caller, err error) {
+func (v *visit) endSessions(ctx context.Context) (unended []signin.Caller, err error) {
 	s, ok := v.b.sessionEvenIfIdle(v.r)
 	if !ok {
 		return nil, nil
@@ -118,9 +116,9 @@ func (v *visit) endSessions(ctx context.Context) (unended []Caller, err error) {
 	return unended, err
 }
 
-func (v *visit) endSession(ctx context.Context, c *Caller) error {
+func (v *visit) endSession(ctx context.Context, c *signin.Caller) error {
 	ctx = withVisitor(ctx, &visitor{request: v.r, caller: c})
-	r, err := http.NewRequestWithContext(ctx, http.MethodDelete, "http://in-process"+SignOutPath, http.NoBody)
+	r, err := http.NewRequestWithContext(ctx, http.MethodDelete, "http://in-process"+signin.SignOutPath, http.NoBody)
 	if err != nil {
 		return err
 	}
@@ -153,7 +151,7 @@ type nodePage struct {
 
 // showNode shows the result of /readyz, and links to the other pages. It needs no session, so it reveals nothing else.
 func showNode(ctx context.Context, v *visit) (page, error) {
-	ctx = withVisitor(ctx, &visitor{request: v.r, caller: new(Caller)})
+	ctx = withVisitor(ctx, &visitor{request: v.r, caller: new(signin.Caller)})
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://in-process/readyz", http.NoBody)
 	if err != nil {
 		return nil, err

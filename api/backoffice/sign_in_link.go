@@ -7,26 +7,16 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/api/internal/signin"
 	"github.com/syllecta/syllecta/api/types"
 )
 
 // linkPath is the path prefix of sign-in links.
 const linkPath = root + "/in/"
 
-// Link is a sign-in link that works once. It signs a person in with the identity in the embedded Caller. The signed URL
-// holds all fields of the Link, so no node needs to store them.
-type Link struct {
-	Caller
-	Path string `json:"p,omitempty"` // the page that the link opens; "" means the first page that the person may see
-	// SessionSeconds is how long the session lasts. 0 means maxSession.
-	SessionSeconds int64 `json:"d,omitempty"`
-	// EndsAt is when the link stops working, in Unix seconds.
-	EndsAt int64 `json:"e"`
-}
-
 // LinkURL returns the URL of a link. The URL has the same origin (scheme and host) that the client used for the request r.
 // ok is false if l.Path is not a page of the Backoffice, or if the link cannot be signed.
-func (b *Backoffice) LinkURL(r *http.Request, l *Link) (url string, ok bool) {
+func (b *Backoffice) LinkURL(r *http.Request, l *signin.Link) (url string, ok bool) {
 	if l.Path != "" && localPath(l.Path) != l.Path {
 		return "", false
 	}
@@ -44,8 +34,8 @@ type linkPage struct {
 }
 
 // link returns the link of the request's URL.
-func (v *visit) link() (*Link, error) {
-	l := new(Link)
+func (v *visit) link() (*signin.Link, error) {
+	l := new(signin.Link)
 	if !v.b.unseal(forLink, v.r.PathValue("link"), l) || v.b.cfg.Now().Unix() >= l.EndsAt {
 		return nil, errLinkEnded
 	}
@@ -76,7 +66,7 @@ func showLink(ctx context.Context, v *visit) (page, error) {
 // covers reports whether a visitor who has this session need not sign in with the link. That is so in three cases: the
 // session began with that link, the session and the link both belong to the admin, or the session began with the API key
 // that created the link.
-func (s *session) covers(link *Caller) bool {
+func (s *session) covers(link *signin.Caller) bool {
 	switch {
 	case s.Link == link.Link:
 		return true

@@ -10,18 +10,11 @@ import (
 	"github.com/syllecta/syllecta/internal/inprocess"
 )
 
-// Caller identifies the person who is signed in. The API looks up that person's rights for each request, so a Caller grants
-// none by itself.
-type Caller = signin.Caller
-
-// Operator is the Caller.Tenant of a person who has signed in with the operator token.
-const Operator = signin.Operator
-
 // visitor is the person on whose behalf a page calls the API.
 type visitor struct {
-	request *http.Request // the browser's request for the page
-	caller  *Caller       // nil during a sign-in; the field `secret` then identifies the person
-	secret  string        // an API key or the admin token, as typed into the form
+	request *http.Request  // the browser's request for the page
+	caller  *signin.Caller // nil during a sign-in; the field `secret` then identifies the person
+	secret  string         // an API key or the admin token, as typed into the form
 }
 
 type visitorKey struct{}
@@ -32,7 +25,7 @@ func withVisitor(ctx context.Context, v *visitor) context.Context {
 
 // CallerOf returns the person who is signed in, if ctx belongs to an API request that a page has made. For every other
 // request it returns nil. A request from the network cannot set the value.
-func CallerOf(ctx context.Context) *Caller {
+func CallerOf(ctx context.Context) *signin.Caller {
 	if v, _ := ctx.Value(visitorKey{}).(*visitor); v != nil {
 		return v.caller
 	}

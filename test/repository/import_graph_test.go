@@ -166,6 +166,7 @@ var wrongImports = []struct{ importer, imported, rule string }{
 	{"./api/client/clienttest", "./cluster", "The client for users' tests"},
 	{"./docs/examples/quickstart", "./internal/words", "the examples import only"},
 	{"./api/backoffice", "./cluster", "the Backoffice links only"},
+	{"./api/internal/tenantapi", "./api/backoffice", "only package api imports the Backoffice"},
 	{"./api/internal/signin", "./fsm", "the Backoffice links only"},
 	{"./api/redis", "./cluster", "The Redis-compatible endpoint"},
 	{"./api/internal/adminapi", "github.com/hashicorp/raft", "import raft"},

@@ -153,6 +153,11 @@ var subjectRules = []importRule{{
 	forbidden: gatewayPackages,
 	indirect:  true,
 }, {
+	sentence:  "In the folder api, only package api imports the Backoffice.",
+	packages:  []string{"./api/..."},
+	exempt:    []string{"./api", "./api/backoffice/..."},
+	forbidden: []string{"./api/backoffice/..."},
+}, {
 	sentence: "Commands that only call the API link no node.",
 	packages: []string{
 		"./cmd/syllecta/internal/cli", "./cmd/syllecta/internal/cli/clitest", "./cmd/syllecta/internal/cli/clustercmd",

@@ -7,11 +7,11 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/syllecta/syllecta/api/backoffice"
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
 	"github.com/syllecta/syllecta/api/internal/problem"
+	"github.com/syllecta/syllecta/api/internal/signin"
 )
 
 var (
@@ -43,7 +43,7 @@ func TestWhichRequestsAreSentAgain(t *testing.T) {
 		"POST /v1/t/:tenant/webhooks/:provider":   {sentAgain, safe},
 		"GET /v1/t/:tenant/webhooks/:provider":    {sentAgain, safe},
 		"HEAD /v1/t/:tenant/webhooks/:provider":   {sentAgain, safe},
-		"DELETE " + backoffice.SignOutPath:        {sentRefusable, safe},
+		"DELETE " + signin.SignOutPath:            {sentRefusable, safe},
 		"POST /v1/admin/snapshot":                 {sentOnce, "cluster.restore"},
 		"DELETE /v1/admin/tenants/:tenant/record": {sentOnce, readFirst},
 		"PUT /v1/admin/tenants/:tenant/record":    {sentOnce, readFirst},

@@ -1,4 +1,4 @@
-// Package signin describes who is signed in to the Backoffice. The packages backoffice and pipeline both use it, so that
+// Package signin describes who is signed in to the Backoffice. The Backoffice and the API's packages both use it, so that
 // neither has to import the other.
 package signin
 
@@ -44,3 +44,17 @@ const Operator = "*operator"
 func (c *Caller) SessionID() string {
 	return cmp.Or(c.Link, c.Session, c.Key+"@"+strconv.FormatInt(c.MadeAt, 10))
 }
+
+// Link is a sign-in link that works once. It signs a person in with the identity in the embedded Caller. The signed URL
+// holds all fields of the Link, so no node needs to store them.
+type Link struct {
+	Caller
+	Path string `json:"p,omitempty"` // the page that the link opens; "" means the first page that the person may see
+	// SessionSeconds is how long the session lasts. 0 means the longest time that the Backoffice allows.
+	SessionSeconds int64 `json:"d,omitempty"`
+	// EndsAt is when the link stops working, in Unix seconds.
+	EndsAt int64 `json:"e"`
+}
+
+// SignOutPath is a route of the API. A DELETE request to it ends the Caller's session.
+const SignOutPath = "/v1/internal/session"

@@ -4,10 +4,11 @@ package tenantapi
 
 import (
 	"context"
+	"net/http"
 	"sync/atomic"
 
-	"github.com/syllecta/syllecta/api/backoffice"
 	"github.com/syllecta/syllecta/api/internal/pipeline"
+	"github.com/syllecta/syllecta/api/internal/signin"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
 )
@@ -30,7 +31,7 @@ var _ Node = (*cluster.Node)(nil)
 
 // API serves the routes of this package on one node.
 type API struct {
-	backoffice *backoffice.Backoffice
+	linkURL LinkURL
 
 	node atomic.Pointer[Node] // nil until Attach
 }
@@ -39,8 +40,12 @@ type API struct {
 // to the handlers.
 func (a *API) Attach(n Node) { a.node.Store(&n) }
 
-// New returns the API. The sign-in links that the API creates lead to the Backoffice b.
-func New(b *backoffice.Backoffice) *API { return &API{backoffice: b} }
+// LinkURL returns the URL of a sign-in link, with the origin that the client of r has called. ok is false if the link's path
+// is not a page of the Backoffice, or if the link cannot be signed.
+type LinkURL func(r *http.Request, l *signin.Link) (url string, ok bool)
+
+// New returns the API.
+func New(linkURL LinkURL) *API { return &API{linkURL: linkURL} }
 
 type request struct {
 	*pipeline.Request
