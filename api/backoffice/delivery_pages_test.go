@@ -124,6 +124,7 @@ func TestOfferOfTheLastWeek(t *testing.T) {
 	}
 	offer := address(`href="([^"]*toDestination[^"]*)"`)
 	wantText(b, offer, "Replay 2 events to billing?")
+	g.Node.Advance(5 * time.Second) // each question counts against the rate of replays
 	b.Submit(offer, "", 200, "2 events are queued")
 	wantText(b, billing, "!7 days")
 	for range 5 {

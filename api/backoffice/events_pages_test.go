@@ -105,7 +105,7 @@ func TestEventActions(t *testing.T) {
 	if statusOf("g1") != fsm.EventFailed {
 		t.Fatal("the question has replayed the event")
 	}
-	done(b.Send("POST", failed, nil), list+"?replayed=1&status=delivery_failed&type=push")
+	done(b.Send("POST", failed, apitest.HiddenFields(dialog)), list+"?replayed=1&status=delivery_failed&type=push")
 	if statusOf("g1") != fsm.EventQueued {
 		t.Errorf("the event is %s after the replay", statusOf("g1"))
 	}

@@ -60,6 +60,7 @@ func TestIncompleteFormsChangeNothing(t *testing.T) {
 	} {
 		for _, form := range append(forms, "") {
 			values, _ := url.ParseQuery(form)
+			values["shown"] = apitest.HiddenFields(b.Send("GET", "/backoffice"+path, nil))["shown"]
 			what := fmt.Sprintf("%s with %q", path, form)
 			w := b.Send("POST", "/backoffice"+path, values)
 			apitest.CheckStatus(t, what, w, 400)
@@ -108,7 +109,7 @@ func TestLargestResultInAForm(t *testing.T) {
 	for range 9 { // more than a node reads at a time
 		b.Want(b.Send("POST", page, url.Values{"body": {strings.Repeat("x", 70_000)}}), 400, "The field do is missing")
 	}
-	b.Want(b.Send("POST", page, result(fsm.MaxBodyBytes)), 303)
+	b.Want(b.Send("POST", page, withDigest(b, result(fsm.MaxBodyBytes))), 303)
 	if got := apitest.Call(t, s, "GET", "/v1/record?scope=s&key=k", "", apitest.AsTenant(key)).Body.String(); strings.Count(got, "<") != fsm.MaxBodyBytes-2 {
 		t.Errorf("the record is %.200s", got)
 	}

@@ -20,7 +20,7 @@ func TestNoAddressBreaksAPage(t *testing.T) {
 	sendWebhook(t, g, "evt_1")
 	ids := strings.NewReplacer("{tenant}", "demo", "{slug}", "demo", "{event}", g.Events()[0].ID.String(), "{source}", "src_stripe_default",
 		"{destination}", "billing", "{key}", g.Node.Directory().Keys(1)[0].PublicID, "{plan}", "starter", "{node}", "n1", "{$}", "", "{", "", "}", "")
-	names := strings.Fields(`ask back before cleared cursor destination event find first id ignored in key lacks last made next now older period
+	names := strings.Fields(`ask back before cleared cursor destination event find first id ignored in key lacks last made next now period
 		plan prefix provider q replayed rolled saved scope since source state status stopped takenOver tenant toDestination
 		type unmasked until who`)
 	wrong, lastID := []string{"", "-1", "%2E%2E", "%FF%00"}, regexp.MustCompile(`(.*)\{\w+\}`)

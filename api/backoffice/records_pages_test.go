@@ -13,6 +13,14 @@ import (
 	"github.com/syllecta/syllecta/internal/assert"
 )
 
+// withDigest adds the digest that a question about the form's record has now.
+func withDigest(b *apitest.Browser, form url.Values) url.Values {
+	query := url.Values{"scope": form["scope"], "key": form["key"], "ask": form["do"]}
+	question := b.Send("GET", apitest.DemoPage+"/record?"+query.Encode(), nil)
+	form.Set("shown", apitest.HiddenFields(question).Get("shown"))
+	return form
+}
+
 func TestRecordsPage(t *testing.T) {
 	t.Parallel()
 	n, key := fakenode.New(t, "n1")
@@ -33,7 +41,7 @@ func TestRecordsPage(t *testing.T) {
 		const one = "/backoffice/t/demo/record?key=a+b&scope=orders"
 		b.Want(b.Send("GET", one+"&ask=done", nil), 200, "Lapsed</span>", "Mark a b as completed", `name="state" value="lapsed"`)
 		done := url.Values{"do": {"done"}, "scope": {"orders"}, "key": {"a b"}, "state": {"lapsed"}, "status": {"201"}, "body": {`{"paid":`}}
-		b.Want(b.Send("POST", page, done), 200, "The body must be valid JSON.", `{&#34;paid&#34;:`)
+		b.Want(b.Send("POST", page, withDigest(b, done)), 200, "The body must be valid JSON.", `{&#34;paid&#34;:`)
 		done.Set("body", `{"paid":true}`)
 		if w := b.Send("POST", page, done); w.Code != 303 || w.Header().Get("Location") != one {
 			t.Fatalf("completing the record: status %d to %q, want 303 to %q", w.Code, w.Header().Get("Location"), one)
@@ -47,7 +55,7 @@ func TestRecordsPage(t *testing.T) {
 			{"do": {"forget"}, "scope": {"orders"}, "key": {"a b"}, "state": {"completed"}},
 			{"do": {"retry"}, "scope": {"orders"}, "key": {"c"}, "state": {"lapsed"}},
 		} {
-			if w := b.Send("POST", page, last); w.Code != 303 {
+			if w := b.Send("POST", page, withDigest(b, last)); w.Code != 303 {
 				t.Fatalf("%s: status %d, want 303: %s", last.Get("do"), w.Code, w.Body)
 			}
 		}
@@ -111,6 +119,7 @@ func TestRecordsPageWithoutScopes(t *testing.T) {
 		t.Errorf("there are buttons: %s", shown.Body)
 	}
 	retry := url.Values{"do": {"retry"}, "scope": {"orders"}, "key": {"a"}, "state": {"lapsed"}}
+	retry = withDigest(apitest.SignedIn(t, s, key), retry)
 	reader.Want(reader.Send("POST", page, retry), 403, "records:write")
 	other := apitest.SignedIn(t, s, n.AddKey("key_u", fsm.ScopeUsageRead, 0))
 	other.Want(other.Send("GET", page, nil), 403, "records:read")
@@ -127,7 +136,7 @@ func TestDeleteAStuckLock(t *testing.T) {
 	b.Want(b.Send("GET", apitest.DemoPage+"/record?scope=redis-0&key=k&ask=unlock", nil), 200,
 		"A client holds the lock", "<dd>never</dd>", "Delete the lock on k?", `name="fingerprint" value="worker-7"`)
 	form := url.Values{"do": {"unlock"}, "scope": {"redis-0"}, "key": {"k"}, "state": {"locked"}, "fingerprint": {"worker-6"}}
-	b.Want(b.Send("POST", page, form), 200, "That holder no longer holds the lock")
+	b.Want(b.Send("POST", page, withDigest(b, form)), 200, "That holder no longer holds the lock")
 	apitest.WantLocks(t, l, "held", apitest.LockOp(recordapi.LockRead, "k"))
 	form.Set("fingerprint", "worker-7")
 	b.Send("POST", page, form)

@@ -110,7 +110,11 @@ func (b *Backoffice) sessionEvenIfIdle(r *http.Request) (*session, bool) {
 		return nil, false
 	}
 	s := new(session)
-	return s, b.unseal(forSession, given.Value, s) && b.cfg.Now().Before(time.Unix(s.EndsAt, 0))
+	// The cluster could never end a session that has no id.
+	if !b.unseal(forSession, given.Value, s) || s.SessionID() == "" {
+		return nil, false
+	}
+	return s, b.cfg.Now().Before(time.Unix(s.EndsAt, 0))
 }
 
 // saveSession records a click in the session, and sets the cookie. It reports whether the session could be sealed.

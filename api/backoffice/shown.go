@@ -22,10 +22,9 @@ func digestOf(values ...any) string {
 }
 
 // showedOther reports whether the posted form comes from a question that showed something other than the present digest.
-// During an upgrade, the question may come from an older node. Its form has no digest, and is accepted.
+// A form without a digest counts as such a form.
 func (v *visit) showedOther(present string) bool {
-	shown := v.r.PostFormValue("shown")
-	return shown != "" && shown != present
+	return v.r.PostFormValue("shown") != present
 }
 
 // refuseChanged responds to a form for which showedOther is true. back is the page that shows the object. The response has

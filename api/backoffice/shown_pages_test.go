@@ -2,11 +2,9 @@ package backoffice_test
 
 import (
 	"fmt"
-	"html"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -53,23 +51,12 @@ func (o *office) call(requests ...string) {
 	}
 }
 
-var hiddenField = regexp.MustCompile(`type="hidden" name="(\w+)" value="([^"]*)"`)
-
-// hiddenFields returns the hidden fields of a page.
-func hiddenFields(w *httptest.ResponseRecorder) url.Values {
-	form := url.Values{}
-	for _, field := range hiddenField.FindAllStringSubmatch(w.Body.String(), -1) {
-		form.Set(field[1], html.UnescapeString(field[2]))
-	}
-	return form
-}
-
 // ask opens a question, and returns its hidden fields.
 func (o *office) ask(path string) url.Values {
 	o.t.Helper()
 	w := o.b.Send("GET", path, nil)
 	o.b.Want(w, 200)
-	return hiddenFields(w)
+	return apitest.HiddenFields(w)
 }
 
 // confirm posts a form, and reports whether that has changed anything. The audit log has all changes that the admin makes.
@@ -132,7 +119,7 @@ func TestRecordDialogsActOnlyOnWhatTheyShowed(t *testing.T) {
 				t.Fatal("the dialog has changed a record that it did not show")
 			}
 			o.b.Want(w, 200, c.want)
-			_, changed = confirm(hiddenFields(w))
+			_, changed = confirm(apitest.HiddenFields(w))
 			assert.Equal(t, "changed by the dialog that reports the refusal", changed, false)
 
 			_, changed = confirm(o.ask(recordOfK + "&ask=" + c.do))
@@ -169,7 +156,7 @@ func TestInvalidResultKeepsItsHolder(t *testing.T) {
 
 	o.call(claimByB)
 	o.pass(leaseLapses)
-	w = confirm(hiddenFields(w), "12345")
+	w = confirm(apitest.HiddenFields(w), "12345")
 	o.b.Want(w, 200, "That holder no longer holds the lock.", ">12345</textarea>")
 	assert.Equal(t, "the dialog names the new holder", strings.Contains(w.Body.String(), "Holder: worker-b"), false)
 }
@@ -474,7 +461,7 @@ func TestIgnoreAllEndsOnABusySource(t *testing.T) {
 	o.b.Want(w, http.StatusConflict, "Ignore 2 events</button>")
 
 	sendWebhook(t, o.Gateway, "evt_3")
-	w, _ = o.confirm(path, hiddenFields(w))
+	w, _ = o.confirm(path, apitest.HiddenFields(w))
 	assert.Contains(t, "Location", w.Header().Get("Location"), "ignored=2")
 	assert.Equal(t, "status of the later event", o.Events()[2].Status, fsm.EventQueued)
 }
@@ -494,4 +481,31 @@ func TestIgnoreAllAtTheRateLimit(t *testing.T) {
 	w, _ := o.confirm(path, form)
 	o.b.Want(w, http.StatusSeeOther)
 	assert.Contains(t, "Location", w.Header().Get("Location"), "ignored=1")
+}
+
+func TestFormWithoutADigestChangesNothing(t *testing.T) {
+	t.Parallel()
+	const tenant = "/backoffice/tenant/demo"
+	for name, c := range map[string]struct{ question, action string }{
+		"delete a lock":    {recordOfK + "&ask=unlock", recordAction},
+		"disable a source": {stripePage + "/off", stripePage + "/off"},
+		"delete a plan":    {"/backoffice/plan/gold/delete", "/backoffice/plan/gold/delete"},
+		"change the plan":  {tenant + "/plan?plan=gold", tenant + "/plan?plan=gold"},
+		"suspend a tenant": {tenant + "/suspend", tenant + "/suspend"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o := newOffice(t)
+			o.call(claimByA, `PUT /v1/admin/plans/gold {}`)
+			form := o.ask(c.question)
+			digest := form.Get("shown")
+
+			form.Del("shown")
+			_, changed := o.confirm(c.action, form)
+			assert.Equal(t, "changed without the digest", changed, false)
+
+			form.Set("shown", digest)
+			_, changed = o.confirm(c.action, form)
+			assert.Equal(t, "changed with the digest", changed, true)
+		})
+	}
 }

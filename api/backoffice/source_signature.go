@@ -7,8 +7,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// otherOptionsField has the options without a field of their own, as JSON. Its name differs from "options", which has all
-// options. So during an upgrade, an older node rejects the form instead of saving the options without their signature.
+// otherOptionsField has the options without a field of their own, as JSON. The field "options" has all options.
 const otherOptionsField = "otherOptions"
 
 // signatureField is a form field for one of the hmac options of a generic source. The first choice of a menu is the default.
@@ -78,15 +77,16 @@ func withSignatureInputs(inputs []input, stored types.SourceOptions) []input {
 	return slices.Replace(inputs, at, at+1, added...)
 }
 
-// hasSignatureInputs reports whether the settings of s have the signature's fields. A form from an older node has none, and
-// posts all options as JSON.
-func (v *visit) hasSignatureInputs(s *openSource) bool {
-	usesSignature := s.Provider == "generic" && s.Options.Token == nil
-	return usesSignature && s.Destination == "" && !v.r.PostForm.Has("options")
+// hasSignatureInputs reports whether the settings of s have the signature's fields.
+func (s *openSource) hasSignatureInputs() bool {
+	return s.Provider == "generic" && s.Options.Token == nil && s.Destination == ""
 }
 
 // typedSignatureOptions reads the fields that withSignatureInputs has added.
 func (v *visit) typedSignatureOptions(stored *types.HMAC) (*types.SourceOptions, error) {
+	if err := v.need(otherOptionsField); err != nil {
+		return nil, err
+	}
 	options, err := v.typedOptions(otherOptionsField)
 	if err != nil {
 		return nil, err

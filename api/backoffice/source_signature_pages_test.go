@@ -68,7 +68,6 @@ func TestSignatureFieldsKeepOtherOptions(t *testing.T) {
 		{"header removed", defaults, "hmacHeader=", `{}`},
 		{"JSON pasted", `{"hmac":{"header":"X-Old"}}`, "otherOptions=" + plain, plain},
 		{"changed to a token", plain, "hmacHeader=&otherOptions=" + token, token},
-		{"form of an older node", full, "options=" + plain, plain},
 	} {
 		for _, destinations := range []string{"one", "several"} {
 			t.Run(c.name+"/"+destinations, func(t *testing.T) {
@@ -99,6 +98,15 @@ func TestRejectedSignatureFieldsChangeNothing(t *testing.T) {
 	b.Submit(page, "dedupeWindow=7d&format=Raw&hmacHeader=X-Sig", 400, "hmacPrefix is missing")
 	b.Submit(page, fillForm(b, page, `otherOptions={"hmac":{"typeHeader":"X-Topic"}}, "toleranceSeconds":30}`), 400, "text after the closing brace")
 	checkGenericOptions(t, g, stored)
+}
+
+func TestSettingsWithoutTheSignatureFieldsAreRejected(t *testing.T) {
+	t.Parallel()
+	g := apitest.NewGateway(t, nil)
+	b := apitest.SignedIn(t, g.Server, g.Key)
+	page := apitest.SourcePages + "/" + apitest.MakeSource(t, g.Server, g.Key, `{"provider":"generic"}`).ID + "/settings"
+	b.Submit(page, `dedupeWindow=7d&format=Raw&options={"toleranceSeconds":30}`, 400, "otherOptions is missing")
+	checkGenericOptions(t, g, `{}`)
 }
 
 // shownValues match the name and the value of text fields, of a menu's first choice, and of its selected choice.

@@ -28,7 +28,7 @@ func confirm(b *apitest.Browser, path string, texts ...string) {
 	b.Want(b.Send("GET", path, nil), 200, append(texts, "<html", `method="post"`)...)
 	dialog := b.Send("GET", path, nil, "HX-Request: true")
 	b.Want(dialog, 200, texts...)
-	b.Want(b.Send("POST", capture(b.T, `(?s)^<dialog.*?action="(.*?)"`, dialog.Body), nil), 303)
+	b.Want(b.Send("POST", capture(b.T, `(?s)^<dialog.*?action="(.*?)"`, dialog.Body), apitest.HiddenFields(dialog)), 303)
 }
 
 func TestTenantsPage(t *testing.T) {
@@ -118,10 +118,11 @@ func TestPlanPages(t *testing.T) {
 		t.Errorf("got %+v, want %+v", n.Directory().Plan("gold"), want)
 	}
 
+	deletion := apitest.HiddenFields(b.Send("GET", gold+"/delete", nil))
 	n.Apply(fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "gold"})
 	apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"k"}`, apitest.AsTenant(key))
 	b.Want(b.Send("GET", gold, nil), 200, "1 tenant uses this plan.", "demo has used 1<", "disabled")
-	b.Want(b.Send("POST", gold+"/delete", nil), 409, "move its tenants to another plan first")
+	b.Want(b.Send("POST", gold+"/delete", deletion), 409, "move its tenants to another plan first")
 	n.Apply(fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "starter"})
 	confirm(b, gold+"/delete", "Delete gold?", "No tenants use this plan.")
 	b.Want(b.Send("GET", gold, nil), 404)

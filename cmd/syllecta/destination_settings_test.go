@@ -338,6 +338,9 @@ func (c *settingCheck) checkBackoffice() {
 		}
 	}
 
+	_, rest, _ := strings.Cut(form, `name="shown" value="`)
+	digest, _, _ := strings.Cut(rest, `"`)
+	inputs.Set("shown", digest)
 	resp, err = c.browser.PostForm(page+"/"+c.form, inputs)
 	pageOf(c.t, resp, err)
 	if !c.wantStored(source, forms) {

@@ -1,9 +1,12 @@
 package apitest
 
 import (
+	"html"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -69,15 +72,28 @@ func (b *Browser) Want(w *httptest.ResponseRecorder, status int, texts ...string
 
 const SourcePages = "/backoffice/t/demo/sources"
 
-// Submit posts a form, which is written like a URL's query, and follows a redirect. It returns the resulting page. That page
-// must have the given status and contain the given texts. It must not contain the word "canary", which the tests put into
-// secrets in order to detect leaks.
+var hiddenField = regexp.MustCompile(`type="hidden" name="(\w+)" value="([^"]*)"`)
+
+// HiddenFields returns the hidden fields of a page.
+func HiddenFields(w *httptest.ResponseRecorder) url.Values {
+	form := url.Values{}
+	for _, field := range hiddenField.FindAllStringSubmatch(w.Body.String(), -1) {
+		form.Set(field[1], html.UnescapeString(field[2]))
+	}
+	return form
+}
+
+// Submit opens the page at path, and posts its hidden fields together with form, which is written like a URL's query. It
+// follows a redirect, and returns the resulting page. That page must have the given status and contain the given texts. It
+// must not contain the word "canary", which the tests put into secrets in order to detect leaks.
 func (b *Browser) Submit(path, form string, status int, texts ...string) string {
 	b.T.Helper()
-	values, err := url.ParseQuery(form)
+	typed, err := url.ParseQuery(form)
 	if err != nil {
 		b.T.Fatal(err)
 	}
+	values := HiddenFields(b.Send("GET", path, nil))
+	maps.Copy(values, typed)
 	w := b.Send("POST", path, values)
 	if w.Code == http.StatusSeeOther {
 		next, _, _ := strings.Cut(w.Header().Get("Location"), "#")

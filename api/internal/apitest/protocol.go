@@ -7,6 +7,9 @@ const (
 	LeaderHeader    = "Syllecta-Leader"
 )
 
+// OneHop is the header line of a request that a node has forwarded at once.
+const OneHop = HopsHeader + ": 1, ageMs=0"
+
 // Limits of the API on which client programs may rely. Rates are limited with token buckets. A window is the size of such a
 // bucket in seconds, so a full bucket allows a burst of rate × window requests.
 const (

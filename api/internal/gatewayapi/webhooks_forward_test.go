@@ -87,7 +87,7 @@ func TestNobodyElseForwardsWebhooks(t *testing.T) {
 	g := apitest.NewGateway(t, func(c *api.Config) { c.RequestsPerAddress = 1 })
 	body := apitest.StripeEvent("evt_1", "x")
 	id := strings.Repeat("ab", 16)
-	says := []string{apitest.HopsHeader + ": 1", apitest.RequestIDHeader + ": " + id, "Syllecta-Called-Url: https://elsewhere/"}
+	says := []string{apitest.OneHop, apitest.RequestIDHeader + ": " + id, "Syllecta-Called-Url: https://elsewhere/"}
 	w := g.Post(t, apitest.StripeRoute, body, says...)
 	apitest.WantBody(t, w, 200, apitest.AcceptedReceipt)
 	if w.Header().Get(apitest.RequestIDHeader) == id {

@@ -77,7 +77,7 @@ func TestForwardedRequestsAreNotOfTheirNode(t *testing.T) {
 			p.LeaderAPI.Pipeline.PerAddress().Len(), p.FollowerAPI.Pipeline.PerAddress().Len())
 	}
 	id := strings.Repeat("ab", 16)
-	says := []string{apitest.HopsHeader + ": 1", apitest.RequestIDHeader + ": " + id}
+	says := []string{apitest.OneHop, apitest.RequestIDHeader + ": " + id}
 	for range 2 {
 		apitest.WantProblem(t, apitest.From(t, p.LeaderAPI, "192.0.2.7:1", "POST", "/v1/record?ticket=x", apitest.ClaimOf(1), says...), problem.RedirectExpired)
 	}

@@ -51,8 +51,7 @@ func (c *Caller) inheritPageStart(ctx context.Context) {
 	}
 }
 
-// agePrefix begins the second value of hopsHeader, which is the age of a forwarded request. A header of its own would not do,
-// because a leader before 0.14.0 would store that with a webhook's events. Such a leader ignores this value.
+// agePrefix begins the second value of hopsHeader, which is the age of a forwarded request.
 const agePrefix = "ageMs="
 
 func (c *Caller) ageField() string {
@@ -61,13 +60,16 @@ func (c *Caller) ageField() string {
 }
 
 // inheritAge gives a forwarded request the generation in which it reached the follower.
-func (x *exchange) inheritAge() {
+func (x *exchange) inheritAge() *problem.Problem {
 	values := x.r.Header[hopsHeader]
 	_, text, _ := strings.Cut(values[len(values)-1], agePrefix)
-	if ageMs, err := strconv.ParseUint(text, 10, 32); err == nil {
-		began := x.start.Add(-time.Duration(ageMs) * time.Millisecond)
-		x.generation = x.generation.ForWorkSince(began)
+	ageMs, err := strconv.ParseUint(text, 10, 32)
+	if err != nil {
+		return problem.InvalidField.New("the header %s of a forwarded request lacks the request's age; nothing was changed", hopsHeader)
 	}
+	began := x.start.Add(-time.Duration(ageMs) * time.Millisecond)
+	x.generation = x.generation.ForWorkSince(began)
+	return nil
 }
 
 // checkGeneration rejects a request if a restore has replaced the state since the request began.
@@ -116,14 +118,10 @@ func (x *exchange) discardIfRestored(err error) *problem.Problem {
 // follower. That happens while only one of the two nodes has loaded a restored backup. A ticket for an API key needs no such
 // check, because it also has the key's public id.
 //
-// The ticket's MAC does not cover the header, which can only cause a rejection. Nodes before 0.14.0 do not send it.
+// The ticket's MAC does not cover the header, which can only cause a rejection.
 func (x *exchange) checkTenantOfLink(t *ticket) *problem.Problem {
-	publicID := x.r.Header.Get(linkTenantHeader)
-	if publicID == "" {
-		return nil
-	}
 	tenant := x.node.Directory().Tenant(t.tenant)
-	if tenant == nil || tenant.PublicID != publicID {
+	if tenant == nil || tenant.PublicID != x.r.Header.Get(linkTenantHeader) {
 		return refusedKey()
 	}
 	return nil

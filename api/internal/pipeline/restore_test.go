@@ -233,15 +233,25 @@ func TestLinkAtAFollowerThatLacksTheRestoredState(t *testing.T) {
 	assert.Equal(t, "status", w.Code, http.StatusForbidden)
 }
 
-func TestLinkAtAFollowerOfAnOlderRelease(t *testing.T) {
+func TestForwardedLinkNeedsItsTenantsID(t *testing.T) {
 	p := apitest.NewPair(t, api.FollowersForward)
+	b := tenantsLinkSession(t, p.LeaderAPI, p.FollowerAPI)
 	p.BeforeAnswer = func(_ http.ResponseWriter, r *http.Request) bool {
 		r.Header.Del("Syllecta-Link-Tenant")
+		return true
+	}
+	b.Want(b.Send("GET", apitest.DemoPage+"/record?scope=s&key=k", nil), http.StatusForbidden)
+}
+
+func TestForwardedRequestNeedsItsAge(t *testing.T) {
+	p := apitest.NewPair(t, api.FollowersForward)
+	p.BeforeAnswer = func(_ http.ResponseWriter, r *http.Request) bool {
 		r.Header.Set(apitest.HopsHeader, "1")
 		return true
 	}
-	b := tenantsLinkSession(t, p.LeaderAPI, p.FollowerAPI)
-	b.Want(b.Send("GET", apitest.DemoPage+"/record?scope=s&key=k", nil), http.StatusOK)
+	w := apitest.Call(t, p.FollowerAPI, "POST", "/v1/record", apitest.ClaimOf(1), apitest.AsTenant(p.Key))
+	assert.Contains(t, "the problem", apitest.WantProblem(t, w, problem.InvalidField), "lacks the request's age")
+	assert.Equal(t, "proposals", len(p.Leader.Proposed()), 0)
 }
 
 func TestFollowerThatLoadsABackupWhileItForwards(t *testing.T) {

@@ -145,8 +145,9 @@ func TestRecordPage(t *testing.T) {
 	n := newChargedNode(t)
 	b := apitest.SignedIn(t, n.Server, n.Key)
 	const twice = apitest.DemoPage + "/record?key=twice&scope=charges"
-	if w := b.Send("GET", apitest.DemoPage+"/records?scope=charges&key=twice", nil); w.Code != 303 || w.Header().Get("Location") != twice {
-		t.Errorf("the address of an earlier release: %d %s", w.Code, w.Header())
+	for query, want := range map[string]string{"key=twice": "/search?q=twice", "scope=charges": "/records?scope=charges"} {
+		w := b.Send("GET", apitest.DemoPage+"/record?"+query, nil)
+		assert.Equal(t, "redirect for only "+query, w.Header().Get("Location"), apitest.DemoPage+want)
 	}
 	for _, w := range []string{b.Send("GET", twice, nil).Body.String(), b.Send("GET", twice+"&ask=forget", nil, "Syllecta-Poll: main").Body.String()} {
 		assert.Lacks(t, "page with a masked result", w, "ada@")

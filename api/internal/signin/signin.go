@@ -2,10 +2,7 @@
 // neither has to import the other.
 package signin
 
-import (
-	"cmp"
-	"strconv"
-)
+import "cmp"
 
 // Caller is the person who is signed in. The API looks up the caller's tenant and API key again for each request, so a
 // Caller never grants more than the API allows.
@@ -28,22 +25,16 @@ type Caller struct {
 	// Until is when the session is going to end, in Unix seconds. It is set only in the request that redeems a link.
 	Until int64 `json:"-"`
 	// TenantID is the public id of the tenant for which an admin has made the link, because a restored backup may use the slug
-	// for another tenant. It is "" for all other callers, and for a link of a release before 0.14.0.
+	// for another tenant. It is "" for all other callers.
 	TenantID string `json:"ti,omitempty"`
 }
 
-// Operator is the value of Caller.Tenant for a person who has signed in with the read-only operator token.
-//
-// The value protects against nodes of earlier releases, which do not know operators. No tenant can have this slug, so such a
-// node refuses the session. A separate field for operators would be unsafe: such a node would ignore that field, see an
-// empty Tenant, and treat the person as the admin.
+// Operator is the value of Caller.Tenant for a person who has signed in with the read-only operator token. No tenant can
+// have this slug.
 const Operator = "*operator"
 
-// SessionID returns the id under which the cluster remembers that the session has ended. A cookie of an older release has no
-// session id, so the fields Key and MadeAt together serve as its id.
-func (c *Caller) SessionID() string {
-	return cmp.Or(c.Link, c.Session, c.Key+"@"+strconv.FormatInt(c.MadeAt, 10))
-}
+// SessionID returns the id under which the cluster remembers that the session has ended.
+func (c *Caller) SessionID() string { return cmp.Or(c.Link, c.Session) }
 
 // Link is a sign-in link that works once. It signs a person in with the identity in the embedded Caller. The signed URL
 // holds all fields of the Link, so no node needs to store them.
