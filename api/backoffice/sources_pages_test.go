@@ -56,7 +56,7 @@ func TestSourcePages(t *testing.T) {
 			b.Submit(page+"/settings", "retryDelays=soon&dedupeWindow=7d&format=Raw", 400, `value="soon"`, "the schedule must be")
 			b.Submit(page+"/settings", `retryDelays=9s,2 h&maxPerSecond=7&dedupeWindow=3 days&format=Raw&options={"toleranceSeconds":60}`,
 				200, "9 s, 2 h", "7 per second", "for 3 days", "original body", "toleranceSeconds")
-			b.Submit(page+"/settings", "retryDelays=&maxPerSecond=&maxConcurrency=&dedupeWindow=3d&format=Normalised&options=", 200, "5 s, 5 min", "Unlimited")
+			b.Submit(page+"/settings", "retryDelays=&maxPerSecond=&maxConcurrency=&dedupeWindow=3d&format=Normalized&options=", 200, "5 s, 5 min", "Unlimited")
 			b.Submit(page+"/remove-secret?id="+source().Secrets[0].PublicID, "", 200, "No secret")
 			b.Submit(page+"/test", "", 409, "no secret")
 			b.Submit(page+"/add-secret", "secret=pdl_canary_0123_next", 200, "…next")
