@@ -8,10 +8,11 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 )
 
-// filterNames are the query parameters that select events, apart from "last", which chosenRange reads.
+// filterNames are the query parameters that select events, apart from "last", which rangeOf reads.
 //
-// During an upgrade, an older node may receive the list's forms and bulk actions. It would ignore a new parameter, and so act
-// on too many events. A new control must therefore send these parameters, with values that the last release applies or rejects.
+// During an upgrade, a node of the last release may receive the list's forms and bulk actions. It would ignore a new
+// parameter, and so act on too many events. A new control must therefore send these parameters, with values that the last
+// release applies or rejects.
 var filterNames = []string{"from", "to", "status", "provider", "source", "destination", "type", "id"}
 
 // addFilters adds the row of filters. sources is nil if the visitor may not see them.
@@ -74,7 +75,7 @@ func (l *eventList) FiltersExcept(replaced ...string) (kept []input) {
 			kept = append(kept, input{Name: name, Value: value})
 		}
 	}
-	keep("last", chosenRange(l.query))
+	keep("last", l.query.Get("last"))
 	for _, name := range filterNames {
 		keep(name, l.query.Get(name))
 	}

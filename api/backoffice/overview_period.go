@@ -44,16 +44,14 @@ func daysOf(u *types.Usage, from time.Time, n int) []usageStep {
 
 // periodsOf returns the periods, the shortest first and the month last. The last element of days must be today.
 func periodsOf(u *types.Usage, days []usageStep, zone *time.Location) (all []*period) {
-	if len(u.Hours) > 0 { // a cluster below feature level 5 has no hourly counts
-		p := &period{
-			key: "24h", name: "Last 24 hours", words: "the last 24 hours", layout: "15:04", sinceLayout: "2 Jan, 15:04", nameEvery: 4,
-			unit: "Hour (" + u.Hours[len(u.Hours)-1].At.In(zone).Format("MST") + ")",
-		}
-		for _, h := range u.Hours {
-			p.steps = append(p.steps, usageStep{h.At.In(zone), h.UsageCounts})
-		}
-		all = append(all, p)
+	hourly := &period{
+		key: "24h", name: "Last 24 hours", words: "the last 24 hours", layout: "15:04", sinceLayout: "2 Jan, 15:04", nameEvery: 4,
+		unit: "Hour (" + u.Hours[len(u.Hours)-1].At.In(zone).Format("MST") + ")",
 	}
+	for _, h := range u.Hours {
+		hourly.steps = append(hourly.steps, usageStep{h.At.In(zone), h.UsageCounts})
+	}
+	all = append(all, hourly)
 	daily := func(key, name, words string, shown, counted, nameEvery int) *period {
 		return &period{
 			key: key, name: name, words: words, steps: days[len(days)-shown:], past: shown - counted,

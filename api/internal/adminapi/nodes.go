@@ -193,7 +193,7 @@ func nodeOf(n *cluster.NodeStatus) *types.Node {
 	if n.LastContact >= 0 {
 		out.LastContactMs = new(n.LastContact.Milliseconds())
 	}
-	// A node of an old release reports neither its start time nor whether it schedules backups.
+	// A node that has not responded yet has reported neither its start time nor whether it schedules backups.
 	if n.StartedAtMs != 0 {
 		out.SchedulesBackups = new(n.BackupEvery > 0)
 	}

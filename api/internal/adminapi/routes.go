@@ -42,7 +42,7 @@ func (*API) Routes() []pipeline.Route[*request] {
 	return append([]pipeline.Route[*request]{
 		{Method: "POST", Path: "/v1/admin/setup", Role: pipeline.RoleAdmin, Limit: gatewayapi.SourceBodyBytes,
 			Endpoint: pipeline.Handle(setUp, pipeline.OK("set_up")).
-				Or(problem.MissingField, problem.UnknownTenant, problem.NotFound, problem.Conflict, problem.LimitReached, problem.NoKEK, problem.UpgradePending)},
+				Or(problem.MissingField, problem.UnknownTenant, problem.NotFound, problem.Conflict, problem.LimitReached, problem.NoKEK)},
 
 		{Method: "GET", Path: "/v1/warnings", Role: pipeline.RoleTenant,
 			Endpoint: pipeline.Handle(showWarnings, pipeline.OK("warnings"))},

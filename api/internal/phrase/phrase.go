@@ -1,5 +1,5 @@
 // Package phrase has the parts of messages that the Backoffice searches for, because no field of the response has the same
-// information. Never reword them: during a rolling upgrade, the Backoffice of an older release reads this node's responses.
+// information. During a rolling upgrade, the Backoffice of the last release also reads this node's responses.
 package phrase
 
 const (

@@ -29,7 +29,7 @@ func (*API) Routes() []pipeline.Route[*request] {
 			Endpoint: pipeline.Handle(updateTenant, pipeline.OK("tenant_updated"))},
 		{Method: "DELETE", Path: oneTenant, Role: pipeline.RoleAdmin,
 			Endpoint: pipeline.Handle(deleteTenant, pipeline.OK("deletion")).
-				Or(problem.Conflict, problem.LimitReached, problem.UpgradePending)},
+				Or(problem.Conflict, problem.LimitReached)},
 		{Method: "GET", Path: "/v1/deletions/:deletion", Role: pipeline.RoleClient,
 			Endpoint: pipeline.Handle(showDeletion, pipeline.OK("deletion")).Or(problem.Forbidden, problem.NotFound)},
 		{Method: "POST", Path: keys, Role: pipeline.RoleAdmin, Limit: small,
@@ -67,9 +67,9 @@ func (*API) Routes() []pipeline.Route[*request] {
 		signOutRoute(),
 
 		{Method: "POST", Path: "/v1/deletions", Role: pipeline.RoleTenant, Scope: deletionScopes, Limit: small,
-			Endpoint: pipeline.Handle(deleteRecords, pipeline.OK("deletion")).Or(problem.LimitReached, problem.UpgradePending)},
+			Endpoint: pipeline.Handle(deleteRecords, pipeline.OK("deletion")).Or(problem.LimitReached)},
 		{Method: "POST", Path: oneTenant + "/deletions", Role: pipeline.RoleAdmin, Limit: small,
-			Endpoint: pipeline.Handle(deleteRecords, pipeline.OK("deletion")).Or(problem.LimitReached, problem.UpgradePending)},
+			Endpoint: pipeline.Handle(deleteRecords, pipeline.OK("deletion")).Or(problem.LimitReached)},
 	}, ownRoutes()...)
 }
 

@@ -20,7 +20,7 @@ func TestFailingRequestsPageUnlessOthersAreServed(t *testing.T) {
 		{"a fault of the cluster", false, 0, []fsm.TenantID{1, 2}, failsNow},
 		{"one of two tenants", true, 1, []fsm.TenantID{1, 2}, failsSoon},
 		{"the only tenant", true, 1, []fsm.TenantID{1}, failsNow},
-		{"a leader of an older release", true, 1, nil, failsNow},
+		{"a leader that serves no tenant", true, 1, nil, failsNow},
 		{"a stranger", true, 0, []fsm.TenantID{1}, failsSoon},
 	} {
 		t.Run(c.name, func(t *testing.T) {
