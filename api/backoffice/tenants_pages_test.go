@@ -1,15 +1,19 @@
 package backoffice_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"html"
 	"net/url"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 // capture returns what the group of a pattern matches on a page.
@@ -126,4 +130,29 @@ func TestPlanPages(t *testing.T) {
 	n.Apply(fsm.UpdateTenant{Tenant: 1, SetPlan: true, Plan: "starter"})
 	confirm(b, gold+"/delete", "Delete gold?", "No tenants use this plan.")
 	b.Want(b.Send("GET", gold, nil), 404)
+}
+
+// The form for a plan finds the invalid field by its name in the error.
+func TestErrorOfAPlanNamesOnlyItsField(t *testing.T) {
+	t.Parallel()
+	n, _ := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
+	fields := []string{
+		"monthlyClaims", "requestsPerSecond", "monthlyEvents", "maxTtlSeconds", "maxBodyBytes", "maxStoredBytes",
+		"maxEvents", "maxEventBytes", "eventRetentionDays", "payloadRetentionDays",
+	}
+	for _, field := range fields {
+		w := apitest.Call(t, s, "PUT", "/v1/admin/plans/gold", `{"`+field+`":9007199254740992}`, apitest.AsAdmin)
+		var rejection types.Problem
+		assert.Must(t, json.Unmarshal(w.Body.Bytes(), &rejection))
+		detail := rejection.Detail
+		if !strings.HasPrefix(detail, field+" ") {
+			t.Errorf("got the detail %q, want it to begin with %s", detail, field)
+		}
+		for _, other := range fields {
+			if other != field && strings.Contains(detail, other) {
+				t.Errorf("got the detail %q for %s, want it not to contain %s", detail, field, other)
+			}
+		}
+	}
 }
