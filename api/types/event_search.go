@@ -5,8 +5,7 @@ type EventSearch struct {
 	// PayloadContains is the text to search for, such as `order-48200`. The search is case-sensitive, and skips masked sensitive
 	// values.
 	PayloadContains string `json:"payloadContains" required:"true" minBytes:"1" maxBytes:"512"`
-	// Header is the name of a header to search instead of the payload, such as `X-Shopify-Shop-Domain`. This field requires
-	// feature level 9.
+	// Header is the name of a header to search instead of the payload, such as `X-Shopify-Shop-Domain`.
 	Header string `json:"header,omitzero" minBytes:"1" maxBytes:"256"`
 	EventFilter
 	// Status returns only events with this status. The values are the same as for `GET /v1/events`.

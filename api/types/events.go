@@ -201,7 +201,7 @@ type EventAttempt struct {
 	Answer string `json:"answer,omitzero"`
 	// AnswerWithheld says why the body of an error response was not stored. `allowed_range` means that the destination's address
 	// is in `callback_allow_cidr`, and `keep_private_answers` was disabled. `unknown_address` means that only the outgoing proxy
-	// knows the address. The field requires feature level 10, and is deleted with the payload.
+	// knows the address. The field is deleted with the payload.
 	AnswerWithheld string `json:"answerWithheld,omitzero" enum:"allowed_range,unknown_address"`
 	// Replay is the id of the replay that the attempt belongs to, if there is one.
 	Replay string `json:"replay,omitzero"`
@@ -259,17 +259,14 @@ type EventReplay struct {
 	// DryRun counts the events that would be replayed, without changing anything.
 	DryRun bool `json:"dryRun,omitzero"`
 	// ToDestination is the name of a destination to replay to, for example to backfill a new one. It receives each selected
-	// webhook that passes its filters, once. If it has no event for a webhook yet, Syllecta creates one. By default, each event is
-	// replayed to its own destination. This field requires feature level 6, or level 10 for a temporary destination.
+	// webhook that passes its filters, once. If it has no event for a webhook yet, Syllecta creates one. By default, each event
+	// is replayed to its own destination.
 	ToDestination string `json:"toDestination,omitzero" format:"destination"`
-	// ID selects events by `eventId` or by the provider's id, as in `GET /v1/events`. It requires `toDestination` and feature
-	// level 10.
+	// ID selects events by `eventId` or by the provider's id, as in `GET /v1/events`. It requires `toDestination`.
 	ID string `json:"id,omitzero" minBytes:"1" maxBytes:"512"`
-	// OldestFirst pages from the oldest events to the newest, which keeps the webhooks in order across pages. It requires feature
-	// level 8, or level 7 with `toDestination`.
+	// OldestFirst pages from the oldest events to the newest, which keeps the webhooks in order across pages.
 	OldestFirst bool `json:"oldestFirst,omitzero"`
-	// MissingOnly skips webhooks for which `toDestination` has an event, or once had one. It requires `toDestination` and feature
-	// level 7.
+	// MissingOnly skips webhooks for which `toDestination` has an event, or once had one. It requires `toDestination`.
 	MissingOnly bool `json:"missingOnly,omitzero"`
 	// Cursor is the NextCursor from the previous response. Omit it for the first page.
 	Cursor string `json:"cursor,omitzero" minBytes:"1" maxBytes:"96"`

@@ -32,6 +32,6 @@ type Problem struct {
 	// Fingerprint is the fingerprint of the claim that acquired the lock. It can be present if another client holds the lock, or
 	// if the code is `fingerprint_mismatch`.
 	Fingerprint string `json:"fingerprint,omitzero"`
-	// State is the state of the record, if the code is `fingerprint_mismatch`. Servers before 0.6.0 omit it.
+	// State is the state of the record, if the code is `fingerprint_mismatch`.
 	State string `json:"state,omitzero" enum:"locked,lapsed,completed"`
 }

@@ -17,7 +17,7 @@ type Tenant struct {
 	// PayloadPolicy is the retention policy for the payloads of delivered events.
 	PayloadPolicy string `json:"payloadPolicy" enum:"metadata_only,redacted_payload,raw_debug_window,replay_window"`
 	// AuditKeys is `hashed` if new audit entries store an HMAC of a record's key instead of the key itself. Otherwise, the field
-	// is omitted. Tenants created at feature level 6 or later start with `hashed`.
+	// is omitted. New tenants start with `hashed`.
 	AuditKeys string `json:"auditKeys,omitzero" enum:"hashed"`
 	// CreatedAt is when the tenant was created.
 	CreatedAt Time `json:"createdAt"`
@@ -64,7 +64,7 @@ type NewTenant struct {
 	// MonthlyClaims is the maximum number of locks granted per calendar month. With 0, the plan's limit applies.
 	MonthlyClaims int64 `json:"monthlyClaims,omitzero" maximum:"9007199254740991"`
 	// PayloadPolicy is the retention policy for the payloads of delivered events. The default is `replay_window`, which keeps
-	// payloads for seven days. Below feature level 6, this field is rejected, and new tenants use `metadata_only`.
+	// payloads for seven days.
 	PayloadPolicy string `json:"payloadPolicy,omitzero" enum:"metadata_only,redacted_payload,raw_debug_window,replay_window"`
 }
 
@@ -82,7 +82,7 @@ type TenantChange struct {
 	MonthlyClaims *int64 `json:"monthlyClaims,omitzero" maximum:"9007199254740991"`
 	// PayloadPolicy is the retention policy for the payloads of delivered events.
 	PayloadPolicy *string `json:"payloadPolicy,omitzero" enum:"metadata_only,redacted_payload,raw_debug_window,replay_window"`
-	// AuditKeys says whether new audit entries store a record's key (`plain`) or an HMAC of it (`hashed`). Existing entries do not
-	// change. This field requires feature level 6.
+	// AuditKeys says whether new audit entries store a record's key (`plain`) or an HMAC of it (`hashed`). Existing entries do
+	// not change.
 	AuditKeys *string `json:"auditKeys,omitzero" enum:"plain,hashed"`
 }

@@ -16,8 +16,7 @@ type Usage struct {
 	Month MonthUsage `json:"month"`
 	// Days are the daily counts for the requested period. Days without usage are omitted.
 	Days []DayUsage `json:"days"`
-	// Hours are the hourly counts for the last 24 hours, including hours without usage. They are included only with `hours=true`,
-	// at feature level 5 or later.
+	// Hours are the hourly counts for the last 24 hours, including hours without usage. They are included only with `hours=true`.
 	Hours []HourUsage `json:"hours,omitzero"`
 	// Total is the total for the requested period.
 	Total UsageCounts `json:"total"`
@@ -37,8 +36,7 @@ type TenantUsage struct {
 	Slug string `json:"slug"`
 	// Total is the total for the requested period.
 	Total UsageCounts `json:"total"`
-	// StoredBytes is the current size of the tenant's locks, results and events, regardless of the requested period. Nodes before
-	// version 0.10.0 omit it.
+	// StoredBytes is the current size of the tenant's locks, results and events, regardless of the requested period.
 	StoredBytes *int64 `json:"storedBytes,omitzero"`
 }
 
