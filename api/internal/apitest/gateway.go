@@ -207,10 +207,6 @@ const (
 	KEKCheckBody   = `{"dataKeys":{"ten_1":"` + WrappedExample + `"}}`
 )
 
-// ToCompressingLevel is the command that raises the feature level to 6. At level 6 and above, payloads are stored
-// compressed.
-var ToCompressingLevel = fsm.RaiseFeatureLevel{Level: fsm.Level6, Version: "0.6.0"}
-
 const (
 	SourcesPath = "/v1/sources"
 	StripeKey   = "whsec_canary0123456789" // a secret as Stripe shows it
