@@ -59,8 +59,8 @@ func whatsappEvents(change object, items []part, at time.Time, add func(Event) e
 	return nil
 }
 
-// splitEchoes makes a separate event of each echo, which is a message that the business has sent. Below feature level 7, all
-// echoes of a change form one combined event. Each separate event gets the id of that combined event as its Former.ID, so a
+// splitEchoes makes a separate event of each echo, which is a message that the business has sent. A stored event from before
+// 0.7.0 combines all echoes of a change. Each separate event gets the id of that combined event as its Former.ID, so a
 // retry of a webhook that was accepted unsplit is still a duplicate. If splitting would exceed the limits of a batch,
 // splitEchoes returns the events unchanged. Its only error is errSeveralEvents.
 func splitEchoes(r Request, events []Event) ([]Event, error) {

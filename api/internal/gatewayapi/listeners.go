@@ -183,8 +183,8 @@ func (req *request) removeTemporary(ctx context.Context, destinations ...*fsm.So
 	return nil
 }
 
-// omitCopies makes a list leave out the events of temporary destinations that it does not name. Destinations that were created below
-// Level10 stay listed until their listeners end, so that an upgrade does not change how stored events read.
+// omitCopies makes a list leave out the events of temporary destinations that it does not name. A stored destination without a
+// creator stays listed until its listener ends, because the release that created it listed its events.
 func (req *request) omitCopies(q *fsm.EventQuery) {
 	q.OnlyLasting = true
 	dir := req.Node().Directory()

@@ -79,7 +79,7 @@ func (req *request) setUpSource(ctx context.Context, t *fsm.Tenant, in *types.So
 			return nil, p
 		}
 	}
-	req.defaultDedupe(src)
+	defaultDedupe(src)
 
 	s := &sourceSetup{in: in, name: src.Provider + "/" + src.Name, before: src, defaults: src, available: fsm.MaxSourcesPerTenant}
 	if t != nil {
@@ -211,7 +211,7 @@ func (req *request) compareSetup(t *fsm.Tenant, s *sourceSetup) *problem.Problem
 	if p := cmp.Or(req.compareSigning(s, key), req.compareResign(s, key)); p != nil {
 		return p
 	}
-	return req.checkPut(&s.put)
+	return req.checkSupported(&s.put.Source)
 }
 
 // sourceExtras lists the stored settings and destinations that the request does not mention. It leaves out settings that
