@@ -58,7 +58,7 @@ func TestCompressed(t *testing.T) {
 			continue
 		}
 		assert.AtMost(t, name+": bytes", len(b), MaxLargeBytes)
-		assert.Equal(t, name+": compressed", IsCompressed(b), c.compressed)
+		assert.Equal(t, name+": compressed", b[0] == compressedVersion, c.compressed)
 		assert.Equal(t, name+": oversize", IsOversize(b), c.oversize)
 		if n := DecodedSize(b); n < c.decoded || n > c.decoded+100 {
 			t.Errorf("%s: the decoded size is %d, want about %d", name, n, c.decoded)

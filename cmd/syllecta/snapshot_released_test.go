@@ -103,7 +103,7 @@ func wantKeptPayloads(t *testing.T, m *fsm.Machine, kekFile string) {
 		t.Fatalf("%d events, want 2", len(payloads))
 	}
 	for e, plain := range payloads {
-		if !webhook.IsCompressed(plain) {
+		if webhook.DecodedSize(plain) <= len(plain) {
 			t.Fatalf("%s has no compressed payload", e.ProviderID)
 		}
 		var got struct{ Currency, Note string }

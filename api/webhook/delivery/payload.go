@@ -32,9 +32,6 @@ type decryptedEvent struct {
 	headers      Headers
 	resignSecret string
 	data         *envelope.DataKey // encrypts the payload; nil if nothing is encrypted
-	// compressed is true if the payload was stored compressed. That proves that all members can read compressed payloads, so
-	// the redacted payload may be stored compressed, too.
-	compressed bool
 }
 
 // loadedPayload is an event's payload, decrypted but not yet decoded. The zero value stands for a payload that was dropped.
@@ -58,13 +55,12 @@ func (w *Worker) decrypt(d delivery, sealed []byte) loadedPayload {
 	return payload
 }
 
-// decode returns the stored request, and whether it was compressed.
-func (p loadedPayload) decode() (s webhook.Stored, compressed bool, err error) {
+// decode returns the stored request.
+func (p loadedPayload) decode() (webhook.Stored, error) {
 	if p.err != nil {
-		return webhook.Stored{}, false, p.err
+		return webhook.Stored{}, p.err
 	}
-	s, err = webhook.DecodeStored(p.plain)
-	return s, webhook.IsCompressed(p.plain), err
+	return webhook.DecodeStored(p.plain)
 }
 
 // open decodes an event's payload, and decrypts the keys that sign its delivery at nowMs.
@@ -105,7 +101,7 @@ func (w *Worker) open(d delivery, payload loadedPayload, nowMs int64) (opened de
 	if payload.keyErr != nil {
 		return decryptedEvent{}, payload.keyErr
 	}
-	opened.stored, opened.compressed, err = payload.decode()
+	opened.stored, err = payload.decode()
 	if err != nil {
 		return decryptedEvent{}, fmt.Errorf("%w: %w", errUnreadable, err)
 	}
@@ -151,16 +147,11 @@ func keep(d delivery, opened decryptedEvent) (set bool, form fsm.PayloadForm, se
 	}
 }
 
-// sealRedacted returns the redacted payload, encrypted. It returns nil if the result is too long to store, which can happen
-// because a replacement may be longer than the sensitive value.
+// sealRedacted returns the redacted payload, encrypted. It returns nil if the result is too long to store. That can
+// happen because a redacted payload has a lower limit than a whole one, and a replacement may be longer than the sensitive value.
 func sealRedacted(d delivery, opened decryptedEvent) []byte {
-	encode := webhook.EncodeStored
-	if opened.compressed {
-		encode = func(s webhook.Stored) ([]byte, error) { return webhook.EncodeCompressed(s, nil) }
-	}
-	plain, err := encode(webhook.Stored{
-		Headers: redact.Header(opened.stored.Headers), Payload: redact.JSON(opened.stored.Payload),
-	})
+	redacted := webhook.Stored{Headers: redact.Header(opened.stored.Headers), Payload: redact.JSON(opened.stored.Payload)}
+	plain, err := webhook.EncodeCompressed(redacted, nil)
 	if err != nil {
 		return nil
 	}

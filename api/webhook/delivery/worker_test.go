@@ -2,6 +2,7 @@ package delivery
 
 import (
 	"bytes"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -520,7 +521,7 @@ func TestPayloadPolicies(t *testing.T) {
 			if want == fsm.PayloadNone {
 				return
 			}
-			stored, _, err := openPayload(o.key(), s, e.Payload)
+			stored, err := openPayload(o.key(), s, e.Payload)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -546,7 +547,18 @@ func TestPayloadPolicies(t *testing.T) {
 	}
 }
 
-// TestRedactedPayloadsMayBeTooLong has replacements that are longer than the sensitive values.
+// incompressible returns a JSON object that the redaction keeps, and that needs about the given size when it is stored.
+func incompressible(size int) json.RawMessage {
+	letters := make([]byte, 2*size) // of 16 kinds, so two of them compress to one byte
+	rand.Read(letters)
+	for i, b := range letters {
+		letters[i] = 'g' + b%16
+	}
+	// Use two strings, because the redaction replaces a single string of this length.
+	return fmt.Appendf(nil, `{"sku":["%s","%s"]}`, letters[:size], letters[size:])
+}
+
+// TestRedactedPayloadsMayBeTooLong has a payload that fits into an event, but exceeds the lower limit of a redacted one.
 func TestRedactedPayloadsMayBeTooLong(t *testing.T) {
 	t.Parallel()
 	o := newOutbox(t)
@@ -554,8 +566,7 @@ func TestRedactedPayloadsMayBeTooLong(t *testing.T) {
 	_, url := newReceiver(t)
 	s := o.source("default", url, nil)
 	start(t, o, nil)
-	short := `["` + strings.Repeat(`a@b.cd","`, fsm.MaxEventPayloadBytes/10) + `"]`
-	id := o.acceptStored(s, "evt_1", webhook.Stored{Payload: json.RawMessage(short)})
+	id := o.acceptStored(s, "evt_1", webhook.Stored{Payload: incompressible(fsm.MaxEventPayloadBytes + 10<<10)})
 	assert.Equal(t, "form of the payload", o.waitStatus(id, fsm.EventProcessed).Form, fsm.PayloadNone)
 }
 
@@ -566,14 +577,16 @@ func TestLargeReportsAreProposedApart(t *testing.T) {
 	o.apply(fsm.UpdateTenant{Tenant: tenantID, SetPayloadPolicy: true, PayloadPolicy: fsm.PayloadRedacted})
 	_, url := newReceiver(t)
 	s := o.source("default", url, func(s *fsm.Source) { s.MaxConcurrency = 12 })
-	large := json.RawMessage(`"` + strings.Repeat("*", maxReportBytes/3) + `"`)
+	large := incompressible(maxReportBytes * 2 / 5)
 	o.setRefuse(cluster.ErrBusy)
 	start(t, o, nil)
+	var last fsm.EventID
 	for i := range 12 {
-		o.acceptStored(s, fmt.Sprint("evt_", i), webhook.Stored{Payload: large})
+		last = o.acceptStored(s, fmt.Sprint("evt_", i), webhook.Stored{Payload: large})
 	}
 	o.setRefuse(nil)
 	waitFor(t, "all is delivered", func() bool { return o.count(fsm.EventProcessed) == 12 })
+	assert.AtLeast(t, "bytes of a redacted payload", len(o.event(last).Payload), maxReportBytes/3)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	for _, b := range o.batches {
