@@ -7,7 +7,6 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
@@ -17,7 +16,6 @@ func TestRenewalKeepsOnlyTheLogThatAMemberNeeds(t *testing.T) {
 	t.Parallel()
 	leader, followers := newCluster(t)
 	tenant := newTenant(t, leader)
-	waitFor(t, "checkpoints", func() bool { return leader.Directory().HasLevel(fsm.Level5) })
 	saveRandom(t, leader, tenant, "old", worthRenewing>>16+1)
 	saved := leader.applied.get()
 	waitFor(t, "all to have applied them", func() bool { return leader.neededLog() >= saved })

@@ -3,6 +3,7 @@ package cluster
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/fsm"
@@ -54,4 +55,44 @@ func TestLowMaxFeatureLevelStopsTheStart(t *testing.T) {
 	assert.ErrorContains(t, err, "max_feature_level is 10", "save a backup", "set max_feature_level to 11 or remove it")
 	_, err = os.Stat(dir)
 	assert.ErrorIs(t, "finding the data directory", err, os.ErrNotExist)
+}
+
+// newOldHosts returns three hosts that claim to run a release that is too old.
+func newOldHosts(t *testing.T, expect int) []*host {
+	t.Helper()
+	hosts := newHosts(t, 3, expect)
+	for _, h := range hosts {
+		h.cfg.Version = "0.15.0"
+	}
+	return hosts
+}
+
+func TestUpgradedMemberNamesTheSteps(t *testing.T) {
+	t.Parallel()
+	hosts := newOldHosts(t, 3)
+	formed(t, startAll(t, hosts))
+	closeNode(t, hosts[2].node)
+	hosts[2].cfg.Version = "0.17.0"
+	upgraded := hosts[2].start(t)
+
+	waitFor(t, "the readiness report to name the steps", func() bool { return strings.Contains(upgraded.checkLeader().Detail, UpgradeSteps) })
+	assert.Equal(t, "the upgraded node is ready", ready(upgraded), false)
+
+	for _, h := range hosts[:2] {
+		closeNode(t, h.node)
+	}
+	waitFor(t, "the report to forget the stopped nodes", func() bool { return !strings.Contains(upgraded.checkLeader().Detail, UpgradeSteps) })
+}
+
+func TestNewNodeJoinsNoOldCluster(t *testing.T) {
+	t.Parallel()
+	hosts := newOldHosts(t, 2)
+	leader, _ := formed(t, startAll(t, hosts[:2]))
+	hosts[2].cfg.Version = "0.17.0"
+	hosts[2].cfg.BootstrapExpect = 0
+	newcomer := hosts[2].start(t)
+
+	waitForReason(t, newcomer, "runs 0.15.0", UpgradeSteps)
+	assert.Equal(t, "members of the old cluster", len(leader.clusterView.servers()), 2)
+	noCluster(t, newcomer)
 }

@@ -28,7 +28,7 @@ func stoppedCheckpoint(t *testing.T) string {
 		t.Fatal(err)
 	}
 	defer n.Shutdown(context.Background())
-	testcluster.Eventually(t, "the node leads", func() bool { return n.IsLeader() && n.Directory().HasLevel(fsm.Level5) })
+	testcluster.Eventually(t, "the node leads", n.IsLeader)
 	_, _, err = n.Propose(t.Context(), cluster.Call{Command: fsm.CreateTenant{PublicID: "ten_1", Slug: "shop"}}, cluster.Call{Command: fsm.Complete{
 		ID: fsm.RecordID{Tenant: 1, Scope: "s", Key: "k"}, Status: 200, Headers: []byte("{}"), Body: []byte(`"kept"`), TTLMs: 86_400_000,
 	}})
