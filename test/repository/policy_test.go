@@ -28,6 +28,7 @@ var (
 	}
 	clientDependencies = []string{
 		standardLibrary, "./api/client/...", "./api/types", "./internal/...", "github.com/go-json-experiment/json/...",
+		"golang.org/x/text/...",
 	}
 	stateMachine = []string{"./fsm/...", "./snapshot", "github.com/cespare/xxhash/v2", "github.com/google/btree"}
 )
@@ -83,7 +84,7 @@ var stateRules = []importRule{{
 
 // clientRules keep the server out of users' programs, and make the API the only way to the state.
 var clientRules = []importRule{{
-	sentence:  "The Go client links only the standard library, the API's types, the folder internal and a JSON library.",
+	sentence:  "The Go client links only the standard library, the API's types, the folder internal, a JSON library and x/text.",
 	packages:  []string{"./api/client/...", "./api/types"},
 	exempt:    []string{"./api/client/clienttest"},
 	forbidden: anyImport,
