@@ -125,7 +125,7 @@ func TestWhenAtMostOnceClaimsWithoutAFingerprint(t *testing.T) {
 			fields, want string
 			probes       bool
 		}{
-			{`{}`, "forbidden", false}, // a server before 0.6.0
+			{`{}`, "forbidden", false}, // a problem that does not describe the record
 			{`{"state":"lapsed","fingerprint":"f#1"}`, "outcome_unknown", false},
 			{`{"state":"locked","fingerprint":"g#1"}`, "fingerprint_mismatch", false},
 			{`{"state":"completed","fingerprint":"g#1"}`, "fingerprint_mismatch", false},
