@@ -211,11 +211,11 @@ func (p *plan) addSecrets(c *change) error {
 		if path == "" || len(ours) == 0 {
 			continue
 		}
-		content, err := h.fetched(path)
+		text, err := h.fetchedText(path)
 		if err != nil {
 			return err
 		}
-		present := keysIn(name, textOf(content))
+		present := keysIn(name, text)
 		want := secretFor(name, present, ours, h.hasData)
 		if want.equal(present) {
 			continue
@@ -227,7 +227,7 @@ func (p *plan) addSecrets(c *change) error {
 		}
 		// If no machine is a member of a cluster, it is unknown which secret is outdated: the one on the machine, or the one
 		// in the operator's directory.
-		isReplaceable := name == machine.KEK || p.isRetired(h, parseCertificates(textOf(content)))
+		isReplaceable := name == machine.KEK || p.isRetired(h, parseCertificates(text))
 		if len(p.members()) == 0 && len(present) > 0 && !isReplaceable {
 			c.conflicts = append(c.conflicts, fmt.Sprintf("%s has a version of %s that differs from %s", h.ID, path, p.dir.path(name)))
 		}

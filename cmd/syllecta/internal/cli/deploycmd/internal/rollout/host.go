@@ -112,26 +112,32 @@ func (h *Host) readOwn(ctx context.Context) error {
 	h.own = machine.Bundle{}
 	for name := range machine.SettingFor {
 		path := pathOf(h.settings, name)
-		content, err := h.file(ctx, path)
+		if _, err := h.file(ctx, path); err != nil {
+			return err
+		}
+		text, err := h.fetchedText(path)
 		if err != nil {
 			return err
 		}
-		// A file in another encoding must not count as missing, because its replacement could lose a key.
-		text, err := input.Decode(content)
-		if err != nil {
-			return fmt.Errorf("%s: %s: %w", h.Login, path, err)
-		}
 		if len(text) > 0 {
-			h.own[name] = input.Lines(text)
+			h.own[name] = text
 		}
 	}
 	return nil
 }
 
-// textOf decodes a file's content as a node does. It ignores errors, because readOwn has reported them.
-func textOf(content []byte) []byte {
-	text, _ := input.Decode(content)
-	return input.Lines(text)
+// fetchedText returns a fetched file as a node reads it. A file in another encoding is an error. It must not count as missing,
+// because its replacement could lose a key.
+func (h *Host) fetchedText(path string) ([]byte, error) {
+	content, err := h.fetched(path)
+	if err != nil {
+		return nil, err
+	}
+	text, err := input.Decode(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %s: %w", h.Login, path, err)
+	}
+	return input.Lines(text), nil
 }
 
 // pathOf returns the path at which a node with these settings expects a certificate or secret, or "" if the settings give no

@@ -94,21 +94,21 @@ func (p *plan) dropRetiredCertificates(c *change) error {
 	if !p.Bootstrap {
 		return nil
 	}
-	text, err := h.fetched(pathOf(c.want, machine.CA))
+	text, err := h.fetchedText(pathOf(c.want, machine.CA))
 	if err != nil {
 		return err
 	}
-	cas := parseCertificates(textOf(text))
+	cas := parseCertificates(text)
 	if !p.isRetired(h, cas) {
 		return nil
 	}
 
 	for name, key := range KeyOf {
-		text, err := h.fetched(pathOf(c.want, name))
+		text, err := h.fetchedText(pathOf(c.want, name))
 		if err != nil {
 			return err
 		}
-		if certs := parseCertificates(textOf(text)); len(certs) > 0 && service.SignedBy(certs[0], cas) {
+		if certs := parseCertificates(text); len(certs) > 0 && service.SignedBy(certs[0], cas) {
 			c.files[pathOf(c.want, name)] = nil
 			c.files[pathOf(c.want, key)] = nil
 		}

@@ -165,6 +165,12 @@ func TestKEKInAnotherEncodingIsNotTakenForMissing(t *testing.T) {
 	if want := path + ": it is encoded as"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("readOwn = %v, want an error with %q", err, want)
 	}
+
+	// The machine's present settings may not name the file yet.
+	p, _ := newPlan(t, nodeA, h)
+	p.secrets = machine.Bundle{machine.KEK: []byte("a:" + base64.StdEncoding.EncodeToString(make([]byte, 32)))}
+	_, err = surveyedChange(t, p, h)
+	assert.ErrorContains(t, err, path+": it is encoded as")
 }
 
 func TestRevisions(t *testing.T) {
