@@ -39,5 +39,5 @@ func CheckMaxFeatureLevel(limit int) error {
 		return nil
 	}
 	return fmt.Errorf("max_feature_level is %d, but this release needs at least feature level %d, after which a rollback needs a backup; "+
-		"save a backup with the old release, and then set max_feature_level to %[2]d or remove it; nothing was changed", limit, fsm.BaseLevel)
+		"save a backup with the old release, and then set max_feature_level to %[2]d or remove it", limit, fsm.BaseLevel)
 }

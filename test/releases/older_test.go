@@ -181,9 +181,7 @@ func TestMaxFeatureLevelBelow11FailsTheStart(t *testing.T) {
 		assert.Must(t, s.StartNode(place, today.binary(t), fmt.Sprint("--max-feature-level=", old.level)))
 		code, err := s.AwaitExit(place)
 		assert.Must(t, err)
-		if code == 0 {
-			t.Errorf("%s has exited with 0", nodeID(place))
-		}
+		assert.Equal(t, "exit code of "+nodeID(place), code, 2) // systemd does not restart a node with invalid settings
 		message := s.log(t, place)[logged:]
 		for _, want := range []string{"max_feature_level", "backup", "remove"} {
 			if !strings.Contains(message, want) {

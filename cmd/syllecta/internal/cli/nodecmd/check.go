@@ -62,7 +62,7 @@ func sameFile(a, b string) bool {
 // check runs `syllecta server --check`.
 func check(t *cli.Terminal, cmd *cobra.Command, configFile string) error {
 	s, svc, err := nodeSettings(cmd, configFile)
-	if err != nil {
+	if err := cmp.Or(err, cluster.CheckMaxFeatureLevel(s.Cluster.MaxFeatureLevel)); err != nil {
 		return cli.UsageErrorf("%w", err)
 	}
 	if svc != nil {

@@ -19,8 +19,7 @@ import (
 	"github.com/syllecta/syllecta/fsm"
 )
 
-// Facts describe a machine before `cluster up` changes it. The script preremove.sh of the installation package reads them,
-// too.
+// Facts describe a machine before `cluster up` changes it.
 type Facts struct {
 	// SetUp means that the node's settings name a node certificate.
 	SetUp   bool `json:"setUp"`

@@ -14,7 +14,8 @@ func (s *survey) checkReleases() error {
 	for _, h := range s.Hosts {
 		switch {
 		case cluster.IsTooOld(h.packages.After) && h.outdated:
-			return fmt.Errorf("the package has version %s, which is too old for this command; nothing was changed", h.packages.After)
+			return fmt.Errorf("the package has version %s, which is too old for this command; "+
+				"to go back to that release, see: syllecta manual tasks/upgrade.md#roll-back-an-upgrade", h.packages.After)
 		case cluster.IsTooOld(h.packages.After):
 			return tooOld(h.Login, h.packages.After)
 		case cluster.IsTooOld(h.packages.Before) && h.wasServing:
@@ -33,8 +34,7 @@ func (s *survey) checkReleases() error {
 }
 
 func tooOld(machine, version string) error {
-	return fmt.Errorf("%s has version %s, which is too old for this command, so nothing was changed; %s",
-		machine, version, cluster.UpgradeSteps)
+	return fmt.Errorf("%s has version %s, which is too old for this command; %s", machine, version, cluster.UpgradeSteps)
 }
 
 // checkLevelLimits rejects a value of max_feature_level with which an upgraded node would not start.
