@@ -44,14 +44,16 @@ func daysOf(u *types.Usage, from time.Time, n int) []usageStep {
 
 // periodsOf returns the periods, the shortest first and the month last. The last element of days must be today.
 func periodsOf(u *types.Usage, days []usageStep, zone *time.Location) (all []*period) {
-	hourly := &period{
-		key: "24h", name: "Last 24 hours", words: "the last 24 hours", layout: "15:04", sinceLayout: "2 Jan, 15:04", nameEvery: 4,
-		unit: "Hour (" + u.Hours[len(u.Hours)-1].At.In(zone).Format("MST") + ")",
+	if len(u.Hours) > 0 { // the leader may run the last release, which can respond without them
+		hourly := &period{
+			key: "24h", name: "Last 24 hours", words: "the last 24 hours", layout: "15:04", sinceLayout: "2 Jan, 15:04", nameEvery: 4,
+			unit: "Hour (" + u.Hours[len(u.Hours)-1].At.In(zone).Format("MST") + ")",
+		}
+		for _, h := range u.Hours {
+			hourly.steps = append(hourly.steps, usageStep{h.At.In(zone), h.UsageCounts})
+		}
+		all = append(all, hourly)
 	}
-	for _, h := range u.Hours {
-		hourly.steps = append(hourly.steps, usageStep{h.At.In(zone), h.UsageCounts})
-	}
-	all = append(all, hourly)
 	daily := func(key, name, words string, shown, counted, nameEvery int) *period {
 		return &period{
 			key: key, name: name, words: words, steps: days[len(days)-shown:], past: shown - counted,
