@@ -16,7 +16,7 @@ func (c *Client) Events(ctx context.Context, query types.EventQuery) (*types.Eve
 }
 
 // SearchEvents returns a page of the events whose stored payload contains a text. A page may be empty and still have a
-// NextCursor. A server that is too old for this search responds with not_found.
+// NextCursor.
 func (c *Client) SearchEvents(ctx context.Context, search types.EventSearch) (*types.FoundEvents, error) {
 	return get[types.FoundEvents](ctx, c, c.tenantPath("/event-search"), search)
 }
