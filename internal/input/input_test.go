@@ -80,6 +80,16 @@ func TestDecodeNamesWhatItCannotRead(t *testing.T) {
 	})
 }
 
+// A tool that reads the mark as text adds a second one when it saves the file. A secret or a setting must not change by that.
+func TestSecondMarkIsTrimmed(t *testing.T) {
+	for _, raw := range encodings("\ufeffkey\n") {
+		text, err := Decode(raw)
+		if got := string(Lines(text)); err != nil || got != "key\n" {
+			t.Errorf("%q: got %q, %v; want the key alone", raw, got, err)
+		}
+	}
+}
+
 func TestReadFile(t *testing.T) {
 	t.Chdir(t.TempDir())
 	if err := os.WriteFile("f", inUTF16("\ufeff a \r\n\r\n\ufeffb\rc\u00a0", binary.LittleEndian), 0o600); err != nil {

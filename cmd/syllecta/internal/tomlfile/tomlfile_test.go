@@ -24,6 +24,7 @@ func TestPastedSpaces(t *testing.T) {
 		"[\u00a0t\u00a0]\n'a'\u2009= 1":      "map[t:map[a:1]]",
 		"a = {\u00a0b = 1 }\u00a0# it's one": "map[a:map[b:1]]",
 		"a\u00a0= 'x\u00a0y'":                "map[a:x\u00a0y]",
+		"\ufeff\ufeffa = 1\n":                "map[a:1]",
 		"\ufeffa = 1\r\n":                    "map[a:1]",
 	} {
 		if got := fmt.Sprint(mustParse(t, text).Values); got != want {
