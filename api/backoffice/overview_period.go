@@ -44,7 +44,7 @@ func daysOf(u *types.Usage, from time.Time, n int) []usageStep {
 
 // periodsOf returns the periods, the shortest first and the month last. The last element of days must be today.
 func periodsOf(u *types.Usage, days []usageStep, zone *time.Location) (all []*period) {
-	if len(u.Hours) > 0 { // the leader may run the last release, which can respond without them
+	if len(u.Hours) > 0 { // a leader of the last release has none if it pins a low feature level
 		hourly := &period{
 			key: "24h", name: "Last 24 hours", words: "the last 24 hours", layout: "15:04", sinceLayout: "2 Jan, 15:04", nameEvery: 4,
 			unit: "Hour (" + u.Hours[len(u.Hours)-1].At.In(zone).Format("MST") + ")",
