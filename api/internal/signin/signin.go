@@ -25,7 +25,7 @@ type Caller struct {
 	// Until is when the session is going to end, in Unix seconds. It is set only in the request that redeems a link.
 	Until int64 `json:"-"`
 	// TenantID is the public id of the tenant for which an admin has made the link, because a restored backup may use the slug
-	// for another tenant. It is "" for all other callers.
+	// for another tenant. It is "" for all other callers, and for a link that a release before 0.14.0 has stored.
 	TenantID string `json:"ti,omitempty"`
 }
 
