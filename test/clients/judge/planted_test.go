@@ -31,7 +31,7 @@ var lockBugs = []bug{
 
 // failureBugs let an unnamed failure free the key, in each entrance. The proxy has the bug of the Go middleware.
 var failureBugs = []bug{
-	{"api/client/failure.go", "case (*r.safe)(failure):", "case true:"},
+	{"api/client/failure.go", "case r.safe(failure):", "case true:"},
 	{"api/client/js/src/work.ts", "!isSafe(safeErrors, error)", "false"},
 	{"api/client/python/syllecta/_once.py", "not self.is_safe(error) or", "False or"},
 	{"api/client/idempotency/failure.go", "!slices.Contains(m.ReleaseStatuses, status)", "slices.Contains(m.ReleaseStatuses, 0)"},
