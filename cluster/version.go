@@ -25,7 +25,7 @@ const UpgradeSteps = "save a backup, and then either stop all nodes and upgrade 
 // checkRelease rejects a node that is too old to share a cluster with this one. level is that node's highest feature level.
 func (cfg Config) checkRelease(id raft.ServerID, version string, level uint32) *Refusal {
 	// A build can have any version, so nodes of the same build always accept each other, and the level is checked, too.
-	if version == cfg.Version || !IsTooOld(version) && level >= fsm.BaseLevel {
+	if version == cfg.Version || (!IsTooOld(version) && level >= fsm.BaseLevel) {
 		return nil
 	}
 	return &Refusal{ReasonOldRelease,
