@@ -2,6 +2,8 @@ package client
 
 import (
 	"cmp"
+	"slices"
+	"sync"
 	"time"
 )
 
@@ -19,4 +21,25 @@ func (c *Client) inProgress(r *claimRequest) error {
 			"longer wait, or retry later", "waitMs", r.wait.Milliseconds(), "leaseRemainingMs", r.holdersLease.Milliseconds())
 	}
 	return ErrInProgress
+}
+
+// warnedScopes is the set of scopes about which a client has warned. mu guards scopes, which has at most maxWarnedScopes
+// entries.
+type warnedScopes struct {
+	mu     sync.Mutex
+	scopes []string
+}
+
+const maxWarnedScopes = 100
+
+// add adds a scope to the set, and reports whether the caller should warn. It returns false if the scope is known or the set
+// is full.
+func (w *warnedScopes) add(scope string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	due := len(w.scopes) < maxWarnedScopes && !slices.Contains(w.scopes, scope)
+	if due {
+		w.scopes = append(w.scopes, scope)
+	}
+	return due
 }

@@ -24,9 +24,9 @@ const (
 type progress int
 
 const (
-	reportFailed     progress = iota // the report is retried after a backoff
-	reportDone                       // the report leaves the queue
-	reportLooksAgain                 // the report runs again after lateClaimTime
+	reportFailed  progress = iota // the report is retried after a backoff
+	reportDone                    // the report leaves the queue
+	reportRepeats                 // the report runs again after lateClaimTime
 )
 
 // report is a request that the client retries in the background, after the method that made the request has returned. A
@@ -214,7 +214,7 @@ func (q *reportQueue) endAttempt(r *report, result progress) {
 		q.count--
 		q.bytes -= r.bytes
 		q.addPending(-1)
-	case reportLooksAgain:
+	case reportRepeats:
 		time.AfterFunc(lateClaimTime, func() {
 			q.mu.Lock()
 			defer q.mu.Unlock()
