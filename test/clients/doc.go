@@ -56,10 +56,9 @@
 //	/wait      Wait of 60 s
 //	/keep      KeepServerErrors
 //	/open      FailOpen
-//	/short     a lease of 2 s
-//	/most      a lease of 2 s, and AtMostOnce
-//	/named     AtMostOnce, and the ReleaseStatuses 408 and 502
-//	/none      AtMostOnce, and empty ReleaseStatuses
+//	/again     a lease of 2 s, and the option that says that the handler is safe to repeat
+//	/most      a lease of 2 s
+//	/named     the ReleaseStatuses 408 and 502
 //	/put       the methods PUT and DELETE
 //
 // All paths have the same handler. It reads the request's body (up to 4 MiB, of any Content-Type) and posts these bytes to the URL
@@ -76,7 +75,8 @@
 // # The server for callers who leave
 //
 // TestCallerLeaves has a row for each framework, and each row has a server of its own. It starts like the server above, but all
-// paths have only the scope and the principal as options. Each request is a POST whose header X-Script has a URL of the test.
+// paths have only the scope, the principal and a lease of 5 s as options. Each request is a POST whose header X-Script has a URL
+// of the test.
 //
 // Each handler first posts to <script>/run. The test may keep it waiting, and then returns the path of a text file. The handler sets
 // the header X-Order, and responds in its framework's ordinary way:

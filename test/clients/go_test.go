@@ -121,10 +121,9 @@ func goServer(c *syllecta.Client) {
 		"/wait":     {Wait: time.Minute},
 		"/keep":     {KeepServerErrors: true},
 		"/open":     {FailOpen: true},
-		"/short":    {Lease: 2 * time.Second},
-		"/most":     {Lease: 2 * time.Second, AtMostOnce: true},
-		"/named":    {AtMostOnce: true, ReleaseStatuses: []int{408, 502}},
-		"/none":     {AtMostOnce: true, ReleaseStatuses: []int{}},
+		"/again":    {Lease: 2 * time.Second, AtLeastOnce: true},
+		"/most":     {Lease: 2 * time.Second},
+		"/named":    {ReleaseStatuses: []int{408, 502}},
 		"/put":      {Methods: []string{"PUT", "DELETE"}},
 	} {
 		config.Scope, config.DocsURL = httpScope, docsURL

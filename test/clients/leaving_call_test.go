@@ -51,7 +51,6 @@ type leavingCall struct {
 	script              string // the URL
 	runs                atomic.Int32
 	chunks, retryChunks atomic.Int32 // how many chunks the handlers of the first request and of retries have asked for
-	leftAt              time.Time
 	hasLeft             atomic.Bool
 
 	// These signals are about the first request. The handlers of retries never wait.
@@ -139,7 +138,7 @@ func (c *leavingCall) send(ctx context.Context, via *http.Transport, caller stri
 }
 
 func (c *leavingCall) newTransport() *http.Transport {
-	transport := &http.Transport{DisableCompression: true, Protocols: new(http.Protocols)}
+	transport := &http.Transport{DisableCompression: !c.row.compresses, Protocols: new(http.Protocols)}
 	transport.Protocols.SetHTTP1(c.row.protocol == http1)
 	transport.Protocols.SetUnencryptedHTTP2(c.row.protocol != http1)
 	return transport
@@ -157,7 +156,7 @@ func (c *leavingCall) fetch(t *testing.T, caller string) outcome {
 	defer response.Body.Close()
 	body, err := io.ReadAll(response.Body)
 	assert.Must(t, err)
-	return outcome{response.StatusCode, response.Header, body, int(c.runs.Load())}
+	return outcome{response.StatusCode, response.Header, body, int(c.runs.Load()), response.Uncompressed}
 }
 
 func (c *leavingCall) stay(t *testing.T) outcome {
@@ -168,9 +167,9 @@ func (c *leavingCall) stay(t *testing.T) outcome {
 
 func (c *leavingCall) retryUntilFinished(t *testing.T) (got outcome) {
 	t.Helper()
-	eventually(t, "a retry gets something other than 409", func() bool {
+	eventually(t, "the key is no longer in progress", func() bool {
 		got = c.fetch(t, "retry")
-		return got.status != http.StatusConflict
+		return got.status != http.StatusConflict || got.code() == "outcome_unknown"
 	})
 	return got
 }
@@ -199,7 +198,6 @@ func (c *leavingCall) begin(t *testing.T) (responding signal, leave func()) {
 	}()
 	conn := receive(t, "the connection", connections)
 	return responding, func() {
-		c.leftAt = time.Now()
 		c.hasLeft.Store(true)
 		if c.row.protocol != h2cReset {
 			conn.Close()
@@ -252,10 +250,7 @@ func (c *leavingCall) releaseAfterDisconnect(t *testing.T) {
 	if c.row.waits != "" {
 		return
 	}
-	got := c.fetch(t, "retry")
-	// A middleware may give up on a stream, and save the response without its body. TestCallerLeaves judges that replay later.
-	gaveUp := got.omitted() && c.chunks.Load() > 0
-	if got.runs != 1 || got.status != http.StatusConflict && !gaveUp {
+	if got := c.fetch(t, "retry"); got.runs != 1 || got.status != http.StatusConflict {
 		t.Fatalf("while the handler was still working, a retry got %s\nwant 1 run, and 409", got)
 	}
 }

@@ -28,7 +28,8 @@ func init() {
 		blind: "fasthttp notices a disconnect only when it writes",
 		waits: "Fiber's middleware waits for the lock",
 		unsaved: map[string]string{
-			"error": runsAgain, "stream": runsAgain, "huge-stream": runsAgain, "huge-file": runsAgain, "large": tooLarge, "huge": tooLarge,
+			"error": runsAgain, "failure": runsAgain, "stream": runsAgain, "huge-stream": runsAgain, "huge-file": runsAgain,
+			"large": tooLarge, "huge": tooLarge,
 		},
 	})
 }

@@ -52,7 +52,7 @@ func init() {
 // servesGo serves an application in the test's own process.
 func servesGo(app func(protector) http.Handler) func(*testing.T, tenant) string {
 	return func(t *testing.T, tn tenant) string {
-		protect, err := idempotency.New(tn.Client, idempotency.Config{Scope: httpScope, Principal: ann})
+		protect, err := idempotency.New(tn.Client, idempotency.Config{Scope: httpScope, Principal: ann, Lease: leavingLease})
 		assert.Must(t, err)
 		handler := app(protect)
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -290,6 +290,6 @@ func leavingGin(protect protector) http.Handler {
 func startLeavingProxy(t *testing.T, tn tenant) string {
 	service := httptest.NewServer(leavingNetHTTP(unprotected))
 	t.Cleanup(service.Close)
-	address, _ := tn.startProxy(t, service.Listener.Addr().String(), "--release-statuses", "500")
+	address, _ := tn.startProxy(t, service.Listener.Addr().String(), "--lease", leavingLease.String())
 	return "http://" + address
 }

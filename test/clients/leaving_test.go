@@ -2,6 +2,7 @@ package clients
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -28,6 +29,8 @@ type leavingRow struct {
 	variants []string
 	// endless has the paths, such as "stream", that are also tested with a stream that never ends. The middleware has to cut it off.
 	endless []string
+	// compresses says that the server has a gzip compressor. Only the columns json and large run, and their caller accepts gzip.
+	compresses bool
 
 	// The remaining fields make exceptions. Each string gives the reason.
 
@@ -38,8 +41,8 @@ type leavingRow struct {
 	unsaved map[string]string
 	// holdsBack is like buffers, but only for some variants, such as "stream/reader".
 	holdsBack map[string]string
-	// omits has the cells, such as "file,download/handler", whose body the framework destroys. Their replay may omit the body.
-	omits map[string]string
+	// streams has the variants, such as "bank/web", that send a stream although their route responds in one piece.
+	streams map[string]string
 }
 
 // leavingRows is filled by the init functions of the files for each language.
@@ -61,6 +64,7 @@ const (
 	maxSavedBytes = 256 << 10
 	hugeBytes     = 8 << 20 // more than the buffers of a connection hold, so the server is still writing when the caller leaves
 	endlessBytes  = -1
+	leavingLease  = 5 * time.Second // shorter than bankPause, so a lease must be renewed after the caller has left
 )
 
 var leavingColumns = []leavingColumn{
@@ -81,6 +85,9 @@ var leavingColumns = []leavingColumn{
 // columns returns the common columns and the row's variants of them.
 func (row leavingRow) columns() []leavingColumn {
 	columns := slices.Clone(leavingColumns)
+	if row.compresses {
+		columns = slices.DeleteFunc(columns, func(c leavingColumn) bool { return c.name != "json" && c.name != "large" })
+	}
 	for _, path := range row.variants {
 		route, variant, _ := strings.Cut(path, "/")
 		for _, c := range leavingColumns {
@@ -93,6 +100,7 @@ func (row leavingRow) columns() []leavingColumn {
 }
 
 // TestCallerLeaves checks that, once a handler has finished, a retry gets what it would have got if the first caller had stayed.
+// Only the retry of a stream or a file may find the key blocked instead.
 func TestCallerLeaves(t *testing.T) {
 	t.Parallel()
 	files := writeContents(t)
@@ -146,13 +154,6 @@ type leavingCell struct {
 	content content
 }
 
-const (
-	// shortestGrace is the least time that a middleware gives a stream whose caller has left.
-	shortestGrace = time.Second
-	// maxLateAttempts limits the runs of a cell whose body a busy machine may have delayed beyond the grace.
-	maxLateAttempts = 5
-)
-
 func (c leavingCell) test(t *testing.T) {
 	want := c.stay(t)
 	var moments sync.WaitGroup
@@ -160,46 +161,40 @@ func (c leavingCell) test(t *testing.T) {
 		"handler": (*leavingCall).leaveDuringHandler,
 		"body":    (*leavingCall).leaveDuringBody,
 	} {
-		run := func() {
-			t.Run(moment, func(t *testing.T) { c.testMoment(t, moment, leave, want) })
-		}
-		if c.waitsForBank() {
-			moments.Go(run) // both moments spend their time in bankPause
-		} else {
-			run()
-		}
+		moments.Go(func() { // a moment spends its time in bankPause, or waits for the end of a lease
+			t.Run(moment, func(t *testing.T) { c.testMoment(t, leave, want) })
+		})
 	}
 	moments.Wait()
 }
 
 func (c leavingCell) waitsForBank() bool { return strings.HasPrefix(c.column.route, "bank") }
 
-func (c leavingCell) testMoment(t *testing.T, moment string, leave func(*leavingCall, *testing.T), want outcome) {
-	mayOmit := c.row.omits[c.column.name+"/"+moment] != ""
-	for attempt := 1; ; attempt++ {
-		call := c.newCall(t)
-		leave(call, t)
-		got := call.retryUntilFinished(t)
-		if c.row.unsaved[c.column.name] != "" && got.status >= http.StatusInternalServerError {
-			got.body = want.body // the framework's message depends on whether the retry has waited
-		}
-		err := got.compare(want, mayOmit)
-		lacksOnlyBody := err != nil && got.compare(want, true) == nil
-		mayBeLate := lacksOnlyBody && time.Since(call.leftAt) >= shortestGrace
-		if !mayBeLate || attempt == maxLateAttempts {
-			assert.Must(t, err)
-			return
-		}
-		t.Log("trying again, because the machine may have been too slow for the body:", err)
-	}
+// isStream reports whether the handler sends its response in several pieces.
+func (c leavingCell) isStream() bool {
+	route, _, _ := strings.Cut(c.column.route, "/")
+	return route == "stream" || route == "file" || c.row.streams[c.column.route] != ""
 }
 
-// testEndless checks that the retry of a stream that was cut off gets a replay, which says that its body is omitted.
+func (c leavingCell) testMoment(t *testing.T, leave func(*leavingCall, *testing.T), want outcome) {
+	call := c.newCall(t)
+	leave(call, t)
+	got := call.retryUntilFinished(t)
+	if c.isStream() && got.isBlocked() {
+		return
+	}
+	if c.row.unsaved[c.column.name] != "" && got.status >= http.StatusInternalServerError {
+		got.body = want.body // the framework's message depends on whether the retry has waited
+	}
+	assert.Must(t, got.compare(want))
+}
+
+// testEndless checks that a stream that was cut off counts as a crash.
 func (c leavingCell) testEndless(t *testing.T) {
 	call := c.newCall(t)
 	call.leaveDuringBody(t)
-	if got := call.retryUntilFinished(t); got.runs != 1 || got.status != http.StatusOK || !got.omitted() || len(got.body) > 0 {
-		t.Fatalf("the retry got %s\nwant 1 run, and 200 with an omitted body", got)
+	if got := call.retryUntilFinished(t); !got.isBlocked() {
+		t.Fatalf("the retry got %s\nwant 1 run, and a blocked key", got)
 	}
 }
 
@@ -210,6 +205,9 @@ func (c leavingCell) stay(t *testing.T) outcome {
 	if !slices.Contains(c.column.statuses, first.status) || c.column.size > 0 && !bytes.Equal(first.body, c.content.bytes) {
 		t.Fatalf("a caller who stays got %s\nwant a status of %v, and %d bytes", first, c.column.statuses, c.column.size)
 	}
+	if c.row.compresses && c.column.size > 0 && !first.wasCompressed {
+		t.Fatalf("a caller who stays got %s\nwant it compressed", first)
+	}
 
 	retry := call.retryUntilFinished(t)
 	if reason := c.row.unsaved[c.column.name]; reason != "" {
@@ -218,14 +216,16 @@ func (c leavingCell) stay(t *testing.T) outcome {
 		}
 		return retry
 	}
-	wantRuns, wantBody, wantOmitted := 1, first.body, c.column.size > maxSavedBytes
-	if wantOmitted {
-		wantBody = nil
+	var isRight bool
+	switch {
+	case first.status >= http.StatusInternalServerError:
+		isRight = retry.isBlocked()
+	case c.column.size > maxSavedBytes:
+		isRight = retry.status == http.StatusInternalServerError && retry.code() == "value_not_kept"
+	default:
+		isRight = retry.status == first.status && bytes.Equal(retry.body, first.body)
 	}
-	if first.status >= http.StatusInternalServerError {
-		wantRuns, wantBody = 2, retry.body
-	}
-	if retry.runs != wantRuns || retry.status != first.status || retry.omitted() != wantOmitted || !bytes.Equal(retry.body, wantBody) {
+	if retry.runs != 1 || !isRight {
 		t.Fatalf("a caller who stays got %s\nand its retry got %s", first, retry)
 	}
 	return retry
@@ -237,28 +237,35 @@ type outcome struct {
 	header http.Header
 	body   []byte
 	runs   int
+
+	wasCompressed bool
 }
 
 func (o outcome) String() string {
 	return fmt.Sprintf("%d runs, status %d, %v, %d bytes %.80q", o.runs, o.status, o.header, len(o.body), o.body)
 }
 
-func (o outcome) omitted() bool { return o.header.Get("Idempotent-Body-Omitted") == "true" }
+// code returns the code of a problem, or "".
+func (o outcome) code() string {
+	var problem struct{ Code string }
+	json.Unmarshal(o.body, &problem) // any other body has no code
+	return problem.Code
+}
+
+// isBlocked reports whether the handler has run once, and the key waits for a person.
+func (o outcome) isBlocked() bool {
+	return o.runs == 1 && o.status == http.StatusConflict && o.code() == "outcome_unknown"
+}
 
 // compare returns an error unless the outcome equals that of a caller who stayed.
-func (o outcome) compare(stayed outcome, mayOmit bool) error {
+func (o outcome) compare(stayed outcome) error {
 	ignored := []string{"Date", "Content-Length", "Connection", "Keep-Alive"}
-	wantBody := stayed.body
-	if mayOmit && o.omitted() {
-		ignored = append(ignored, "Idempotent-Body-Omitted")
-		wantBody = nil
-	}
 	got, want := o.header.Clone(), stayed.header.Clone()
 	for _, name := range ignored {
 		got.Del(name)
 		want.Del(name)
 	}
-	if o.runs != stayed.runs || o.status != stayed.status || !bytes.Equal(o.body, wantBody) || !maps.EqualFunc(got, want, slices.Equal) {
+	if o.runs != stayed.runs || o.status != stayed.status || !bytes.Equal(o.body, stayed.body) || !maps.EqualFunc(got, want, slices.Equal) {
 		return fmt.Errorf("the retry got %s\nbut if the caller stays, it gets %s", o, stayed)
 	}
 	return nil

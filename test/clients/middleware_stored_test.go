@@ -58,7 +58,28 @@ func TestMiddlewareReadsStoredRecords(t *testing.T) {
 
 		complete := records["large"].lock(t, tn)
 		complete()
-		replay := begin(t, server+"/plain", httpRequest{Principal: "large"}, created).finish(t)
-		replay.want(t, 0, nil, map[string]string{"idempotent-body-omitted": "true"})
+		begin(t, server+"/plain", httpRequest{Principal: "large"}, created).finish(t).wantNotKept(t)
+	})
+}
+
+// TestMiddlewareLeavesOutStoredHeaders replays a record with headers that releases up to 0.16.0 saved.
+func TestMiddlewareLeavesOutStoredHeaders(t *testing.T) {
+	t.Parallel()
+	eachFramework(t, func(t *testing.T, _ string, line []string) {
+		tn := newTenant(t)
+		server := tn.start(t, line...).line(t)
+		headers := map[string]string{"content-type": "application/json; charset=utf-8", "syllecta-body": "json"}
+		for _, name := range unreplayedHeaders {
+			headers[name] = "stale"
+		}
+		complete := storedRecord{
+			Key:         sha256Hex("ann")[:32] + ":k",
+			Fingerprint: sha256Hex("POST", "/plain", "", "application/json", `{"amount":1}`),
+			Status:      int64(created.Status),
+			Headers:     assert.MustGet(json.Marshal(headers)),
+			Body:        created.Body,
+		}.lock(t, tn)
+		complete()
+		begin(t, server+"/plain", httpRequest{Principal: "ann"}, created).finish(t).wantReplay(t, created.Body)
 	})
 }

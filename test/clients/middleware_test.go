@@ -32,7 +32,7 @@ type httpCase struct {
 		Status  int         // replaces the handler's
 		Headers [][2]string // join the handler's
 		// Want is run, replay, throw, or the status of a problem. With hold, the handler runs until the step finish.
-		// A replay may also be decoded, or have its body omitted.
+		// A replay may also be decoded, or have its body omitted. The step blocked first waits until the lease has expired.
 		Want string
 	}
 }
@@ -60,12 +60,16 @@ func (c httpCase) script() script {
 // run sends the steps to a server. All readers have to replay what that server has saved.
 func (c httpCase) run(t *testing.T, tn tenant, server string, readers map[string]string) {
 	path := cmp.Or(c.Path, "/plain")
-	var held *exchange
+	var held, first *exchange
 	for i, step := range c.Steps {
 		s := c.script()
 		s.Status, s.Throw = cmp.Or(step.Status, s.Status), step.Want == "throw"
 		s.Headers = append(slices.Clip(s.Headers), step.Headers...)
-		send := func(server string) *exchange { return begin(t, server+path, step.httpRequest, s) }
+		send := func(server string) *exchange {
+			x := begin(t, server+path, step.httpRequest, s)
+			first = cmp.Or(first, x)
+			return x
+		}
 		t.Logf("step %d: %s", i+1, step.Want)
 		switch step.Want {
 		case "run":
@@ -79,7 +83,7 @@ func (c httpCase) run(t *testing.T, tn tenant, server string, readers map[string
 				t.Log("by", name)
 				switch x := send(reader).finish(t); {
 				case step.Want == "omitted" || c.Saved == "omitted":
-					x.want(t, 0, nil, map[string]string{"idempotent-replayed": "true", "idempotent-body-omitted": "true", "content-encoding": ""})
+					x.wantNotKept(t)
 				case step.Want == "decoded":
 					x.want(t, 0, []byte(c.Handler.Decoded), map[string]string{"idempotent-replayed": "true", "content-encoding": ""})
 				default:
@@ -91,11 +95,17 @@ func (c httpCase) run(t *testing.T, tn tenant, server string, readers map[string
 				t.Log("by", name)
 				send(reader).finish(t).wantProblem(t, 409)
 			}
+		case "blocked":
+			tn.waitForState(t, httpScope, first.recordKey, "lapsed")
+			for name, reader := range readers {
+				t.Log("by", name)
+				send(reader).finish(t).wantBlocked(t)
+			}
 		case "hold":
 			held = send(server).hold(t)
 		case "finish":
 			held.finish(t).wantRun(t)
-		case "throw": // a framework that makes a 500 of it releases the key, except with AtMostOnce; else the lease expires
+		case "throw": // the lease expires, unless the framework makes a 500 of it and the handler is safe to repeat
 			x := send(server).hold(t)
 			close(x.proceed)
 			if err := receive(t, "the response", x.done); err == nil && x.StatusCode != 500 {
@@ -124,7 +134,7 @@ func (c httpCase) checkRecord(t *testing.T, tn tenant, x *exchange) {
 	if c.Saved != "any" && headers["syllecta-body"] != c.Saved {
 		t.Errorf("the body is saved as %q, want %s", headers["syllecta-body"], c.Saved)
 	}
-	for _, name := range []string{"set-cookie", "date", "connection", "transfer-encoding", "content-length"} {
+	for _, name := range append([]string{"date", "connection", "transfer-encoding", "content-length"}, unreplayedHeaders...) {
 		if headers[name] != "" {
 			t.Errorf("the header %s is saved", name)
 		}
@@ -200,17 +210,6 @@ func TestMiddleware(t *testing.T) {
 		t.Run("an empty principal", func(t *testing.T) {
 			begin(t, urls[name]+"/open", httpRequest{Anonymous: true}, created).finish(t).wantServerError(t)
 		})
-		t.Run("at most once, the handler responds 503", func(t *testing.T) {
-			busy := created
-			busy.Status = 503
-			begin(t, urls[name]+"/most", httpRequest{}, busy).finish(t).wantRun(t)
-			retry := begin(t, urls[name]+"/most", httpRequest{}, created).finish(t)
-			if name == "express" { // where it may have been an exception
-				retry.wantProblem(t, 409)
-			} else {
-				retry.wantRun(t)
-			}
-		})
 		second := tn.start(t, line...)
 		pair := []string{urls[name], second.line(t)}
 		t.Run("two processes", func(t *testing.T) {
@@ -223,15 +222,15 @@ func TestMiddleware(t *testing.T) {
 		t.Run("the process dies", func(t *testing.T) {
 			send := func(server, path string) *exchange { return begin(t, server+path, httpRequest{User: path}, created) }
 			send(pair[1], "/plain").hold(t)
-			short, most := send(pair[1], "/short").hold(t), send(pair[1], "/most").hold(t)
+			again, most := send(pair[1], "/again").hold(t), send(pair[1], "/most").hold(t)
 			assert.Must(t, second.Kill())
 			send(pair[0], "/plain").finish(t).wantConflict(t, "in_progress")
 
-			tn.waitForState(t, httpScope, short.recordKey, "lapsed")
-			send(pair[0], "/short").finish(t).wantRun(t)
+			tn.waitForState(t, httpScope, again.recordKey, "lapsed")
+			send(pair[0], "/again").finish(t).wantRun(t)
 
 			tn.waitForState(t, httpScope, most.recordKey, "lapsed")
-			send(pair[0], "/most").finish(t).wantConflict(t, "outcome_unknown")
+			send(pair[0], "/most").finish(t).wantBlocked(t)
 			_, err := tn.DeleteRecord(t.Context(), types.RecordName{Scope: httpScope, Key: most.recordKey})
 			assert.Must(t, err)
 			send(pair[0], "/most").finish(t).wantRun(t)

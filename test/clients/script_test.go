@@ -144,9 +144,37 @@ func (x *exchange) wantRun(t *testing.T) {
 	x.want(t, 1, x.script.Body, map[string]string{"idempotent-replayed": ""})
 }
 
+// unreplayedHeaders are the headers in the tests that only the first caller gets.
+var unreplayedHeaders = []string{
+	"set-cookie", "authorization", "ratelimit", "ratelimit-policy", "x-ratelimit-remaining", "x-rate-limit-reset",
+}
+
 func (x *exchange) wantReplay(t *testing.T, body []byte) {
 	t.Helper()
-	x.want(t, 0, body, map[string]string{"idempotent-replayed": "true", "set-cookie": ""})
+	headers := map[string]string{"idempotent-replayed": "true"}
+	for _, name := range unreplayedHeaders {
+		headers[name] = ""
+	}
+	x.want(t, 0, body, headers)
+}
+
+// wantNotKept wants the problem that replaces a saved response whose body was not kept.
+func (x *exchange) wantNotKept(t *testing.T) {
+	t.Helper()
+	x.wantProblem(t, 500)
+	var p struct{ Code, Detail string }
+	assert.Must(t, json.Unmarshal(x.body, &p))
+	assert.Equal(t, "the code", p.Code, "value_not_kept")
+	if !strings.Contains(p.Detail, strconv.Itoa(x.script.Status)) {
+		t.Errorf("the detail is %q, want it to name the status %d", p.Detail, x.script.Status)
+	}
+	assert.Equal(t, "Idempotent-Replayed", x.Header.Get("Idempotent-Replayed"), "true")
+	assert.Equal(t, "Idempotent-Body-Omitted", x.Header.Get("Idempotent-Body-Omitted"), "true")
+	for _, h := range x.script.Headers {
+		if x.Header.Get(h[0]) == h[1] {
+			t.Errorf("the problem has the saved header %s", h[0])
+		}
+	}
 }
 
 // want compares the response with the script, but for the given headers.
@@ -201,4 +229,11 @@ func (x *exchange) wantConflict(t *testing.T, code string) {
 	if p.Code != code {
 		t.Fatalf("got %s\nwant the code %s", x, code)
 	}
+}
+
+// wantBlocked wants the response for a key that waits for a person.
+func (x *exchange) wantBlocked(t *testing.T) {
+	t.Helper()
+	x.wantConflict(t, "outcome_unknown")
+	assert.Equal(t, "Retry-After", x.Header.Get("Retry-After"), "60")
 }

@@ -3,7 +3,7 @@ import { Readable } from "node:stream"
 import { Syllecta } from "syllecta"
 
 export const newClient = () => new Syllecta({ timeoutMs: 60_000 })
-export const options = { scope: "http", principal: () => "ann" }
+export const options = { scope: "http", principal: () => "ann", leaseMs: 5000 }
 export const order = { "x-order": "7" }
 export const plainText = { "content-type": "text/plain" }
 

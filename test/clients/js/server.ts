@@ -12,10 +12,9 @@ const paths = Object.entries({
   "/wait": { waitMs: 60_000 },
   "/keep": { keepServerErrors: true },
   "/open": { failOpen: true },
-  "/short": { leaseMs: 2000 },
-  "/most": { leaseMs: 2000, atMostOnce: true },
-  "/named": { atMostOnce: true, releaseStatuses: [408, 502] },
-  "/none": { atMostOnce: true, releaseStatuses: [] },
+  "/again": { leaseMs: 2000, atMostOnce: false },
+  "/most": { leaseMs: 2000 },
+  "/named": { releaseStatuses: [408, 502] },
   "/put": { methods: ["PUT", "DELETE"] },
 }).map(([path, options]) => ({ path, scope: "http", docsUrl: "https://example.com/idempotency", ...options }))
 

@@ -19,7 +19,7 @@ from syllecta import Syllecta
 from syllecta.asgi import IdempotencyMiddleware
 from uvicorn.protocols.http.h11_impl import H11Protocol
 
-OPTIONS: dict[str, Any] = {"client": Syllecta(timeout=60), "scope": "http", "principal": lambda asgi: "ann"}
+OPTIONS: dict[str, Any] = {"client": Syllecta(timeout=60), "scope": "http", "principal": lambda asgi: "ann", "lease": 5}
 OWN = {"X-Order": "7"}
 urlpatterns: list[Any] = []
 

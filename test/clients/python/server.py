@@ -28,10 +28,9 @@ OPTIONS = {
     "wait": {"wait": 60},
     "keep": {"keep_server_errors": True},
     "open": {"fail_open": True},
-    "short": {"lease": 2},
-    "most": {"lease": 2, "at_most_once": True},
-    "named": {"at_most_once": True, "release_statuses": [408, 502]},
-    "none": {"at_most_once": True, "release_statuses": []},
+    "again": {"lease": 2, "at_most_once": False},
+    "most": {"lease": 2},
+    "named": {"release_statuses": [408, 502]},
     "put": {"methods": ["PUT", "DELETE"]},
 }
 urlpatterns = []
