@@ -8,6 +8,7 @@ export type Code =
   | "reentrant" // the calling function holds this key itself
   | "fingerprint_mismatch" // the key belongs to another request
   | "unavailable" // no server responded in time
+  | "upgrade_pending" // the cluster is too old to protect the work
   | "usage_limit_exceeded"
   | (string & {})
 

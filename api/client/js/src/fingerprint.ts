@@ -1,12 +1,15 @@
 // A program without types may pass any value as a fingerprint. Records outlive a deployment, so its text must never change.
+import { byteLength } from "./bytes.js"
+import { isMeaningless } from "./meaningless.js"
 
-/** textOf returns the text that a record has for a fingerprint. Unlike String, the operator + prefers an object's valueOf. */
+const maxBytes = 256
+
+/** textOf returns the text that a record has for a fingerprint. It throws if that text cannot tell requests apart. */
 export function textOf(fingerprint: unknown): string {
-  return (fingerprint ?? "") + ""
-}
-
-/** isOpaque reports whether the text of a fingerprint hides its content, so that equal texts do not prove equal requests. */
-export function isOpaque(fingerprint: unknown): boolean {
-  if (typeof fingerprint === "function") return true
-  return typeof fingerprint === "object" && textOf(fingerprint).includes("[object ")
+  const text = (fingerprint ?? "") + "" // unlike String, the operator prefers an object's valueOf
+  const hidesContent = typeof fingerprint === "function" || (typeof fingerprint === "object" && text.includes("[object "))
+  if (hidesContent) throw new TypeError("fingerprint is an object, a promise or a function, which cannot tell requests apart; pass a string")
+  if (isMeaningless(text)) throw new TypeError(`fingerprint is "${text}", which cannot tell requests apart; pass a hash of the request`)
+  if (byteLength(text) > maxBytes) throw new RangeError(`fingerprint must be at most ${maxBytes} bytes long`)
+  return text
 }

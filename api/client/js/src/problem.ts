@@ -48,7 +48,7 @@ export function isRefusal(error: unknown): error is SyllectaError {
 
 /** isVerdict reports whether it is no use to repeat a report. A gateway can have codes of its own, so only the cluster's count. */
 export function isVerdict(error: unknown): boolean {
-  const verdicts = ["lock_lost", "already_completed", "conflict", "invalid_api_key", "forbidden", "tenant_suspended"]
+  const verdicts = ["lock_lost", "already_completed", "conflict", "invalid_api_key", "forbidden", "tenant_suspended", "upgrade_pending"]
   return !(error instanceof SyllectaError) || verdicts.includes(error.code) || isRefusal(error)
 }
 
