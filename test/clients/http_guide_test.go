@@ -43,13 +43,12 @@ func readerAtFollower(t *testing.T, c *testcluster.Cluster) *reader {
 	return &reader{dir: t.TempDir(), env: env}
 }
 
+// TestHTTPGuideAtFollower runs the guide's commands in one shell: the four steps, and then those of "Run work at most once".
 func TestHTTPGuideAtFollower(t *testing.T) {
 	testcluster.Need(t, "bash", "curl", "jq")
 	t.Parallel()
 	steps := mdtest.Read(t, httpGuide).Blocks("bash")
-	if len(steps) != 4 {
-		t.Fatalf("the guide has %d steps, want 4", len(steps))
-	}
+	assert.Equal(t, "blocks of commands", len(steps), 8)
 	var commands, want string
 	for _, step := range steps {
 		commands += step.Code
