@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,8 +50,10 @@ func (o *simOp) question() string {
 	case nil:
 		return cmp.Or(o.operator, "read")
 	case fsm.Claim:
-		return fmt.Sprintf("claim %s as %q with %q for %d ms, waiting %v", simShort(c.Token), c.Owner, c.Fingerprint, c.LeaseMs,
-			o.wait)
+		return fmt.Sprintf("claim %s as %q with %q for %d ms, waiting %v, at most once %v, reconcile %v", simShort(c.Token), c.Owner,
+			c.Fingerprint, c.LeaseMs, o.wait, c.AtMostOnce, c.Reconcile)
+	case fsm.Withdraw:
+		return fmt.Sprintf("withdraw %q", c.Owner)
 	case fsm.Complete:
 		return fmt.Sprintf("complete %s with %s for %d ms", simShort(c.Token), c.Body, c.TTLMs)
 	case fsm.Renew:
@@ -210,7 +213,11 @@ func (k *simClient) act(key string) {
 	case p < 8:
 		k.batch(key)
 	case p < 40:
-		k.claim(key, fmt.Sprintf("client %d.%d", k.number, simUnique.Add(1)))
+		owner := fmt.Sprintf("client %d.%d", k.number, simUnique.Add(1))
+		k.claim(key, owner)
+		if k.random.IntN(8) == 0 {
+			k.withdraw(key, owner)
+		}
 	case p < 65 && len(k.held) > 0:
 		k.finish(k.takeHeld())
 	case p < 69:
@@ -244,14 +251,21 @@ func (k *simClient) claim(key, owner string) {
 		wait = time.Duration(k.random.Int64N(int64(5 * time.Second)))
 	}
 	fingerprint := []string{"", "", "f", "g"}[k.random.IntN(4)]
+	atMostOnce, reconcile := k.random.IntN(5) == 0, k.random.IntN(5) == 0
 	o := k.try(func() fsm.Command {
 		c := simClaim(key, owner, lease)
-		c.Fingerprint = fingerprint
+		c.Fingerprint, c.AtMostOnce, c.Reconcile = fingerprint, atMostOnce, reconcile
 		return c
 	}, wait)
 	if o.err == nil && o.result.Outcome == fsm.Granted {
 		k.held = append(k.held, simHeld{o.id, owner, o.result.Token})
 	}
+}
+
+// withdraw undoes the owner's claim, whatever came of it.
+func (k *simClient) withdraw(key, owner string) {
+	k.held = slices.DeleteFunc(k.held, func(h simHeld) bool { return h.owner == owner })
+	k.try(func() fsm.Command { return fsm.Withdraw{ID: simRecordID(key), Owner: owner} }, 0)
 }
 
 // finish does with a lock that is held what a program would, in time or too late.

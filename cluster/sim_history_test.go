@@ -275,6 +275,8 @@ type simState struct {
 	until int64 // nanoseconds: not before this does the lock lapse or the record expire
 
 	fingerprint string
+	protected   bool // the holder has sent AtMostOnce or Reconcile
+	shared      bool // another owner has held the lock before
 }
 
 // simStates is a record now and in the latest backup.
@@ -328,6 +330,8 @@ func (s simState) step(o *simOp) (next simState, ok bool) {
 		return s, holds == (o.result.Outcome == fsm.Renewed)
 	case fsm.Release:
 		return s.release(cmd, o)
+	case fsm.Withdraw:
+		return s.withdraw(cmd, o)
 	case fsm.Delete:
 		return simState{}, o.result.Existed == (s.state != fsm.StateAbsent)
 	}
@@ -350,21 +354,28 @@ func (s simState) claim(cmd fsm.Claim, o *simOp) (simState, bool) {
 	if mismatch != (o.result.Outcome == fsm.FingerprintMismatch) {
 		return s, false
 	}
+	protects := cmd.AtMostOnce || cmd.Reconcile
+	mayBeLapsed := s.state == fsm.StateLocked && s.over(o)
+	blocks := (s.protected || cmd.AtMostOnce) && !cmd.Reconcile
 	switch r := o.result; r.Outcome {
 	case fsm.FingerprintMismatch:
 		return s, true
+	case fsm.Blocked:
+		return s, mayBeLapsed && blocks
 	case fsm.Granted:
 		until := o.call.Add(time.Duration(r.LeaseMs) * time.Millisecond).UnixNano()
 		if r.Token != cmd.Token { // re-entered
 			right := s.state == fsm.StateLocked && s.token == r.Token && s.owner == cmd.Owner
 			s.until = max(s.until, until)
-			return s, right
+			s.protected = s.protected || protects
+			return s, right && r.AtMostOnce == s.protected
 		}
-		free := s.state == fsm.StateAbsent || s.state == fsm.StateLocked && s.over(o)
+		free := s.state == fsm.StateAbsent || mayBeLapsed && !blocks
 		return simState{
 			state: fsm.StateLocked, owner: cmd.Owner, token: cmd.Token, until: until,
 			fingerprint: cmp.Or(cmd.Fingerprint, s.fingerprint),
-		}, free
+			protected:   protects, shared: s.state == fsm.StateLocked && (s.shared || s.owner != cmd.Owner),
+		}, free && r.AtMostOnce == protects
 	case fsm.InProgress:
 		return s, s.state == fsm.StateLocked && s.owner != cmd.Owner
 	case fsm.Cached:
@@ -403,4 +414,15 @@ func (s simState) release(cmd fsm.Release, o *simOp) (simState, bool) {
 	default:
 		return s, s.state != fsm.StateLocked
 	}
+}
+
+func (s simState) withdraw(cmd fsm.Withdraw, o *simOp) (simState, bool) {
+	holds := s.state == fsm.StateLocked && s.owner == cmd.Owner
+	switch {
+	case holds && s.shared:
+		s.until = min(s.until, o.call.UnixNano())
+	case holds:
+		s = simState{}
+	}
+	return s, o.result.Existed == holds
 }

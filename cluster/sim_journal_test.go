@@ -46,7 +46,7 @@ type simEntry struct {
 }
 
 // simIdentity recognises a client's command in the log: every claim has a token of its own, every complete a body,
-// every renewal a lease; a token is released once.
+// every renewal a lease; a token is released once, and an owner withdraws once.
 type simIdentity struct {
 	kind string
 	name string
@@ -62,6 +62,8 @@ func identify(cmd fsm.Command) simIdentity {
 		return simIdentity{"renew", fmt.Sprintf("%x %d", c.Token, c.LeaseMs)}
 	case fsm.Release:
 		return simIdentity{"release", fmt.Sprintf("%x", c.Token)}
+	case fsm.Withdraw:
+		return simIdentity{"withdraw", c.Owner}
 	}
 	return simIdentity{}
 }

@@ -16,6 +16,7 @@ var (
 
 	toLevel10 = RaiseFeatureLevel{Level: Level10, Version: "0.10.0"}
 	toLevel11 = RaiseFeatureLevel{Level: Level11, Version: "0.11.0"}
+	toLevel17 = RaiseFeatureLevel{Level: Level17, Version: "0.17.0"}
 )
 
 // atLevel5 is connected with all that level 5 stores. Its golden file is released, so it must never change.
@@ -157,6 +158,18 @@ func atLevel11(tb testing.TB) *journal {
 	return j
 }
 
+// atLevel17 is atLevel11 with all that level 17 stores. A golden file holds it.
+func atLevel17(tb testing.TB) *journal {
+	j := atLevel11(tb)
+	j.apply(0, toLevel17)
+	c := Claim{ID: newID(1, "level", "17"), Owner: "a", Token: tok(171), LeaseMs: MinLeaseMs, TTLMs: dayMs, AtMostOnce: true}
+	j.apply(0, c)
+	if r := j.apply(j.m.ClockMs()+MinLeaseMs, c); r.Outcome != Blocked {
+		tb.Fatalf("the second claim gave %+v", r)
+	}
+	return j
+}
+
 func TestGrantsCountTakeovers(t *testing.T) {
 	t.Parallel()
 	j := connectedJournal(t, Plan{})
@@ -188,6 +201,8 @@ func TestGoldenSnapshotOfLevel9(t *testing.T) { wantGoldenSnapshot(t, "snapshot_
 func TestGoldenSnapshotOfLevel10(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v10", atLevel10) }
 
 func TestGoldenSnapshotOfLevel11(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v11", atLevel11) }
+
+func TestGoldenSnapshotOfLevel17(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v17", atLevel17) }
 
 func wantGoldenSnapshot(t *testing.T, name string, state func(testing.TB) *journal) {
 	t.Parallel()

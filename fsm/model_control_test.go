@@ -207,7 +207,7 @@ func (o *model) countAnswer(tenant TenantID, r Result) {
 	switch r.Outcome {
 	case Cached:
 		o.count(tenant, "replays", 1)
-	case InProgress, FingerprintMismatch:
+	case InProgress, FingerprintMismatch, Blocked:
 		o.count(tenant, "conflicts", 1)
 	}
 }

@@ -23,7 +23,10 @@ var historiesFlag = flag.Int("histories", 2_000,
 
 // The random histories use few keys, owners, values and lengths, so that commands meet each other.
 var (
-	historyIDs = []RecordID{newID(1, "s", "a"), newID(1, "s", "b"), newID(2, "s", "a")}
+	historyIDs          = []RecordID{newID(1, "s", "a"), newID(1, "s", "b"), newID(2, "s", "a")}
+	historyFingerprints = []string{
+		"", "", "", "", "", "f", "f", "g", "f#0123456789abcdef", "f#fedcba9876543210", "#0123456789abcdef",
+	}
 	// A minute before a month of 29 days begins and one of 31 ends.
 	historyStartMs = time.Date(2028, time.January, 31, 23, 59, 0, 0, time.UTC).UnixMilli()
 	historySeed    = maphash.MakeSeed()
@@ -47,14 +50,14 @@ type trial struct {
 	audits   int
 	lastHash [32]byte
 	// outcomes counts the answers, to show what the histories have reached.
-	outcomes [StoredBytesExceeded + 1]int
+	outcomes [Blocked + 1]int
 }
 
 func newTrial(hashMask uint64) *trial {
 	tr := &trial{
 		m:      New(Config{HashSeed: historySeed, FeatureLevel: laterLevel}),
 		tokens: make(map[RecordID][]Token),
-		watch:  invariants{held: make(map[RecordID]holder), stored: make(map[RecordID]View)},
+		watch:  invariants{held: make(map[RecordID]holder), stored: make(map[RecordID]View), protected: make(map[RecordID]bool)},
 		model: &model{
 			tenants: make(map[TenantID]*Tenant),
 			used:    make(map[TenantID]modelMonth),
@@ -141,7 +144,7 @@ func (tr *trial) copyEventBytes() {
 // compareDirectory compares feature level, members, tenants, plans and keys after a command that may have changed them.
 func (tr *trial) compareDirectory(cmd Command) error {
 	switch cmd.(type) {
-	case Claim, Complete, Renew, Release, Delete, StartTerm, SetWallOffset:
+	case Claim, Complete, Renew, Release, Withdraw, Delete, StartTerm, SetWallOffset:
 		return nil
 	}
 	d := tr.m.Directory()
@@ -200,11 +203,12 @@ func (tr *trial) nextTimestamp(pick func(n int) int) int64 {
 func (tr *trial) nextCommand(pick func(n int) int, id RecordID) Command {
 	lease := []int64{1_000, 1_000, 5_000, 20_000, hourMs, NeverMs}[pick(6)]
 	ttl := []int64{1, 900, 4_000, 30_000}[pick(4)]
-	switch kind := pick(37); {
+	switch kind := pick(39); {
 	case kind < 10:
 		return Claim{
 			ID: id, Owner: []string{"x", "y"}[pick(2)], Token: Token{byte(tr.index), byte(tr.index >> 8), 1},
-			LeaseMs: lease, TTLMs: ttl, Fingerprint: []string{"", "", "", "f", "g"}[pick(5)],
+			LeaseMs: lease, TTLMs: ttl, Fingerprint: historyFingerprints[pick(len(historyFingerprints))],
+			AtMostOnce: pick(5) == 0, Reconcile: pick(6) == 0,
 		}
 	case kind < 15:
 		return Complete{
@@ -233,6 +237,8 @@ func (tr *trial) nextCommand(pick func(n int) int, id RecordID) Command {
 		return tr.nextAudited(pick, id.Tenant)
 	case kind < 36:
 		return tr.nextDeletionCommand(pick, id.Tenant)
+	case kind < 38:
+		return Withdraw{ID: id, Owner: []string{"x", "y"}[pick(2)]}
 	default:
 		unknown := newID(99, id.Scope, id.Key)
 		return Claim{ID: unknown, Owner: "x", Token: Token{1}, LeaseMs: lease, TTLMs: ttl}
@@ -277,7 +283,7 @@ func TestRandomHistories(t *testing.T) {
 	for shard := range shards {
 		t.Run(fmt.Sprint("shard ", shard), func(t *testing.T) {
 			t.Parallel()
-			var reached [StoredBytesExceeded + 1]int
+			var reached [Blocked + 1]int
 			ended := make(map[bool]int) // deletions, by Whole
 			for n := range *historiesFlag / shards {
 				seed := uint64(n*shards + shard)
@@ -285,6 +291,10 @@ func TestRandomHistories(t *testing.T) {
 				mask := hashMasks[n%len(hashMasks)]
 				tr := newTrial(mask)
 				var done []step
+				if n%3 == 0 { // few histories would reach today's rules in time by chance
+					done = append(done, step{historyStartMs, RaiseFeatureLevel{Level: FeatureLevel, Version: "v1"}})
+					assert.Must(t, tr.do(done[0]))
+				}
 				for range steps {
 					done = append(done, tr.next(rng.IntN))
 					if err := tr.do(done[len(done)-1]); err != nil {
@@ -301,6 +311,7 @@ func TestRandomHistories(t *testing.T) {
 			if min(ended[true], ended[false]) < *historiesFlag/2_000 {
 				t.Errorf("only %d deletions of a tenant and %d of records have ended", ended[true], ended[false])
 			}
+			assert.AtLeast(t, "blocked claims", reached[Blocked], *historiesFlag/200)
 			for outcome := OK; outcome <= TenantSuspended; outcome++ {
 				mayBeRare := outcome == TenantCreated || outcome == LimitReached
 				if !mayBeRare {
@@ -383,6 +394,8 @@ type invariants struct {
 	fence  uint64
 	held   map[RecordID]holder
 	stored map[RecordID]View
+	// protected says whether the last grant of a key has confirmed AtMostOnce.
+	protected map[RecordID]bool
 }
 
 // holder is whoever was last told to hold a lock, until the lease it was told ends.
@@ -401,6 +414,9 @@ func (w *invariants) check(entryMs, nowMs int64, cmd Command, r Result, before, 
 		if err := w.granted(nowMs, c.ID, r); err != nil {
 			return err
 		}
+		if err := w.protect(c, r, viewOf(before, c.ID)); err != nil {
+			return err
+		}
 	case Complete:
 		if r.Outcome != Stored {
 			return unchanged(before, after)
@@ -414,6 +430,10 @@ func (w *invariants) check(entryMs, nowMs int64, cmd Command, r Result, before, 
 			w.held[c.ID] = holder{c.Token, untilMs(r.LeaseEndMs)}
 		}
 	case Release:
+		if r.Existed {
+			delete(w.held, c.ID)
+		}
+	case Withdraw:
 		if r.Existed {
 			delete(w.held, c.ID)
 		}
@@ -452,6 +472,15 @@ func (w *invariants) granted(nowMs int64, id RecordID, r Result) error {
 	}
 	w.fence = r.Fence
 	w.held[id] = holder{r.Token, untilMs(r.LeaseEndMs)}
+	return nil
+}
+
+// protect refuses a grant that lets protected work run again although nobody has asked what became of it.
+func (w *invariants) protect(c Claim, r Result, before View) error {
+	if before.State == StateLapsed && (w.protected[c.ID] || c.AtMostOnce) && !c.Reconcile {
+		return errors.New("took a protected lock over without Reconcile")
+	}
+	w.protected[c.ID] = r.AtMostOnce
 	return nil
 }
 

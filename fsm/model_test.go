@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"regexp"
 	"strings"
 	"time"
 
@@ -44,6 +45,8 @@ type modelRecord struct {
 	begun, earlier int64
 	// sole says that the lock was taken over, and only ever from its own owner.
 	sole bool
+	// protected says that the holder has sent AtMostOnce or Reconcile.
+	protected bool
 	// holder is the lock's own, and takenFrom the one before it.
 	holder, takenFrom Holder
 }
@@ -157,6 +160,8 @@ func (o *model) apply(timestamp int64, cmd Command) Result {
 		}
 		o.set(c.ID, nil)
 		return Result{Outcome: OK, Existed: true}
+	case Withdraw:
+		return o.withdraw(c)
 	case Delete:
 		existed := o.find(c.ID) != nil
 		o.set(c.ID, nil)
@@ -244,12 +249,46 @@ func (o *model) claim(c Claim) Result {
 	return r
 }
 
+var modelSuffix = regexp.MustCompile(`#[0-9a-f]{16}$`)
+
+// matches reports whether the claim is for the request that has made the record.
+func (o *model) matches(r *modelRecord, c Claim) bool {
+	if r.fingerprint == "" || c.Fingerprint == "" || r.fingerprint == c.Fingerprint {
+		return true
+	}
+	suffixCounts := !r.protected && !c.AtMostOnce && !c.Reconcile
+	if r.completed != nil {
+		suffixCounts = o.level < 17
+	}
+	if suffixCounts || modelSuffix.MatchString(r.fingerprint) == modelSuffix.MatchString(c.Fingerprint) {
+		return false
+	}
+	a, b := modelSuffix.ReplaceAllString(r.fingerprint, ""), modelSuffix.ReplaceAllString(c.Fingerprint, "")
+	return a == "" || b == "" || a == b
+}
+
+func (o *model) withdraw(c Withdraw) Result {
+	r := o.find(c.ID)
+	switch {
+	case r == nil || r.completed != nil || r.owner != c.Owner:
+		return Result{Outcome: OK}
+	case r.attempt == 1 || r.sole:
+		o.set(c.ID, nil)
+	case o.now < r.leaseEnd:
+		r.leaseMs, r.leaseEnd = 1_000, o.now
+	}
+	return Result{Outcome: OK, Existed: true}
+}
+
+// protects reports whether the claim makes its lock block the key.
+func (o *model) protects(c Claim) bool { return o.level >= 17 && (c.AtMostOnce || c.Reconcile) }
+
 func (o *model) decide(c Claim) Result {
 	r := o.find(c.ID)
 	switch {
 	case r == nil:
 		return o.grant(c, 1, 0, false)
-	case r.fingerprint != "" && c.Fingerprint != "" && r.fingerprint != c.Fingerprint:
+	case !o.matches(r, c):
 		state := StateLocked
 		if r.completed != nil {
 			state = StateCompleted
@@ -259,13 +298,16 @@ func (o *model) decide(c Claim) Result {
 		return Result{Outcome: FingerprintMismatch, State: state, Fingerprint: r.fingerprint}
 	case r.completed != nil:
 		return Result{Outcome: Cached, Record: o.shown(r)}
+	case o.now >= r.leaseEnd && (r.protected || c.AtMostOnce) && !c.Reconcile:
+		return Result{Outcome: Blocked, Fingerprint: r.fingerprint}
 	case o.now >= r.leaseEnd:
 		if c.Fingerprint == "" {
 			c.Fingerprint = r.fingerprint
 		}
 		return o.grant(c, max(r.attempt, 1)+1, r.begun, r.owner == c.Owner && (r.attempt == 1 || r.sole))
 	case r.owner == c.Owner:
-		return Result{Outcome: Granted, Reentered: true, Token: r.token, Fence: r.fence, LeaseMs: o.remaining(r),
+		r.protected = r.protected || o.protects(c)
+		return Result{Outcome: Granted, Reentered: true, AtMostOnce: r.protected, Token: r.token, Fence: r.fence, LeaseMs: o.remaining(r),
 			LeaseEndMs: never(r.leaseEnd), Fingerprint: r.fingerprint, Attempt: r.attempt, EarlierAttemptMs: r.earlier, SoleOwner: r.sole}
 	}
 	retry := int64(1500)
@@ -283,7 +325,7 @@ func (o *model) grant(c Claim, attempt uint16, begun int64, sole bool) Result {
 	o.fence++
 	r := &modelRecord{
 		owner: c.Owner, fingerprint: c.Fingerprint, token: c.Token, fence: o.fence,
-		leaseMs: c.LeaseMs, leaseEnd: o.endOf(c.LeaseMs), created: o.now, life: c.TTLMs,
+		leaseMs: c.LeaseMs, leaseEnd: o.endOf(c.LeaseMs), created: o.now, life: c.TTLMs, protected: o.protects(c),
 	}
 	if o.level >= 5 {
 		r.attempt = attempt
@@ -298,7 +340,7 @@ func (o *model) grant(c Claim, attempt uint16, begun int64, sole bool) Result {
 	r.holder = (&store.Lock{Owner: []byte(c.Owner), Fence: r.fence, DateMs: o.wall()}).Holder()
 	o.set(c.ID, r)
 	return Result{Outcome: Granted, Token: r.token, Fence: r.fence, LeaseMs: r.leaseMs, LeaseEndMs: never(r.leaseEnd),
-		Fingerprint: r.fingerprint, Attempt: attempt, EarlierAttemptMs: r.earlier, SoleOwner: r.sole}
+		Fingerprint: r.fingerprint, Attempt: attempt, EarlierAttemptMs: r.earlier, SoleOwner: r.sole, AtMostOnce: r.protected}
 }
 
 // newRecord counts a record that is created, by whatever command, or refuses it.

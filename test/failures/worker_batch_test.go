@@ -73,7 +73,10 @@ func (w *worker) holderSteps(key, token string) []step {
 func (w *worker) claimStep(key string) step {
 	request := w.newClaim(key)
 	return step{
-		history.Operation{Verb: history.Claim, Key: key, Owner: request.Owner, Lease: *request.LockMs * int64(time.Millisecond)},
+		history.Operation{
+			Verb: history.Claim, Key: key, Owner: request.Owner, Lease: *request.LockMs * int64(time.Millisecond),
+			AtMostOnce: request.AtMostOnce, Reconcile: request.Reconcile,
+		},
 		harness.BatchOperation{Claim: &request},
 	}
 }

@@ -153,20 +153,37 @@ func (w *worker) claim(key string) (token string) {
 	for range maxReclaims {
 		o := w.begin(history.Claim, key)
 		o.Owner, o.Lease, o.Waits = request.Owner, *request.LockMs*int64(time.Millisecond), request.WaitMs > 0
+		o.AtMostOnce, o.Reconcile = request.AtMostOnce, request.Reconcile
 		a := w.any().Claim(request)
 		w.finish(o, a.Answer, func() { seeClaimed(o, a) })
 		if o.Result != history.Unknown || w.rng.IntN(4) == 0 {
-			return o.GotToken
+			token = o.GotToken
+			break
 		}
 	}
-	return ""
+	if w.rng.IntN(8) == 0 {
+		w.withdraw(key, request.Owner)
+		return ""
+	}
+	return token
+}
+
+// withdraw undoes the owner's claim, whatever came of it.
+func (w *worker) withdraw(key, owner string) {
+	o := w.begin(history.Withdraw, key)
+	o.Owner = owner
+	a := w.any().Release(harness.LockRequest{Scope: killScope, Key: key, Owner: owner})
+	w.finish(o, a, func() { o.Result = history.Done })
 }
 
 // newClaim returns a claim with a new owner.
 func (w *worker) newClaim(key string) harness.ClaimRequest {
 	w.owners++
 	lockMs := []int64{1_000, 1_500, 60_000}[w.rng.IntN(3)]
-	return harness.ClaimRequest{Scope: killScope, Key: key, Owner: fmt.Sprintf("%d-%d", w.id, w.owners), LockMs: &lockMs}
+	return harness.ClaimRequest{
+		Scope: killScope, Key: key, Owner: fmt.Sprintf("%d-%d", w.id, w.owners), LockMs: &lockMs,
+		AtMostOnce: w.rng.IntN(4) == 0, Reconcile: w.rng.IntN(4) == 0,
+	}
 }
 
 // seeClaimed notes what a claim was told.
@@ -263,6 +280,8 @@ func (w *worker) note(o *history.Operation, a harness.Answer, done func()) (serv
 		done()
 	case a.Code == "lock_lost":
 		o.Result = history.LockLost
+	case a.Code == "key_blocked":
+		o.Result = history.Blocked
 	case a.Code == "already_completed":
 		o.Result = history.Completed
 	case a.Outcome == harness.Refused:

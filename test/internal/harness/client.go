@@ -220,6 +220,8 @@ type ClaimRequest struct {
 	LockMs      *int64 `json:"lockMs,omitempty"`
 	WaitMs      int    `json:"waitMs,omitempty"`
 	Fingerprint string `json:"fingerprint,omitempty"`
+	AtMostOnce  bool   `json:"atMostOnce,omitempty"`
+	Reconcile   bool   `json:"reconcile,omitempty"`
 }
 
 // Record is a stored result.
@@ -237,6 +239,8 @@ type Claimed struct {
 	RetryAfterMs     int64  `json:"retryAfterMs"`
 	Token            string `json:"token"`
 	Fence            uint64 `json:"fence"`
+	Takeover         bool   `json:"takeover"`
+	AtMostOnce       bool   `json:"atMostOnce"`
 	LeaseMs          int64  `json:"leaseMs"`
 	LeaseRemainingMs int64  `json:"leaseRemainingMs"`
 	Record           Record `json:"record"`
@@ -307,7 +311,8 @@ func (c *Client) Delete(scope, key string) Deleted {
 type LockRequest struct {
 	Scope  string `json:"scope"`
 	Key    string `json:"key"`
-	Token  string `json:"token"`
+	Token  string `json:"token,omitempty"`
+	Owner  string `json:"owner,omitempty"`
 	LockMs *int64 `json:"lockMs,omitempty"`
 }
 

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"slices"
 	"testing"
 	"time"
 )
@@ -15,7 +16,7 @@ type modelCase struct {
 // TestModel checks the checker.
 func TestModel(t *testing.T) {
 	t.Parallel()
-	for _, tc := range append(modelCases(), listenerCases()...) {
+	for _, tc := range slices.Concat(modelCases(), listenerCases(), blockedCases()) {
 		h := &History{}
 		for i := range tc.history {
 			h.Add(&tc.history[i])

@@ -16,9 +16,10 @@ const (
 	Delete
 	Renew
 	Release
+	Withdraw // a release by owner
 )
 
-var verbNames = [...]string{"claim", "put", "get", "delete", "renew", "release"}
+var verbNames = [...]string{"claim", "put", "get", "delete", "renew", "release", "withdraw"}
 
 func (v Verb) String() string { return verbNames[v] }
 
@@ -30,28 +31,31 @@ const (
 	Unknown    Result = iota // any verb: no response, so the operation may have taken effect at any time after its call
 	Granted                  // claim: GotToken and Fence are set
 	InProgress               // claim
-	Done                     // put, renew, release; delete, for which Existed is set
+	Done                     // put, renew, release, withdraw; delete, for which Existed is set
 	LockLost                 // put, renew, release
 	Completed                // claim and get: GotBody is set; put: the record already has a different body
 	Absent                   // get
 	Locked                   // get
 	Lapsed                   // get
+	Blocked                  // claim
 	Refused                  // any verb: not done, for a reason that has nothing to do with the record
 )
 
 var resultNames = [...]string{
-	"?", "granted", "in progress", "done", "lock lost", "completed", "absent", "locked", "lapsed", "refused",
+	"?", "granted", "in progress", "done", "lock lost", "completed", "absent", "locked", "lapsed", "blocked", "refused",
 }
 
 // Operation is one request about one key in a recorded history, together with its response. Instants are nanoseconds since
 // the history began. Where the comment of a field names verbs, only those verbs use the field.
 type Operation struct {
 	Verb  Verb
-	Owner string // claim
+	Owner string // claim, withdraw
 	Token string // put (optional), renew, release
 	Body  string // put
 	Lease int64  // claim, renew: nanoseconds
 	Waits bool   // claim
+
+	AtMostOnce, Reconcile bool // claim
 
 	ViaListener bool // it went to the Redis-compatible endpoint; see listenerSteps
 	Batched     bool // it was one operation of a batch
@@ -88,6 +92,12 @@ func (o *Operation) String() string {
 			s += fmt.Sprintf(" %s=%s", part.name, part.value)
 		}
 	}
+	if o.AtMostOnce {
+		s += " atMostOnce"
+	}
+	if o.Reconcile {
+		s += " reconcile"
+	}
 	s += " → " + resultNames[o.Result]
 	switch {
 	case o.GotToken != "":
@@ -108,6 +118,8 @@ type keyState struct {
 	locked    bool
 	completed bool
 	owner     string // set if locked is true
+	protected bool   // the holder has sent AtMostOnce or Reconcile
+	shared    bool   // another owner has held the lock before
 	// token and fence are "" and 0 for a lock that was granted to a claim that was never answered.
 	token string
 	fence uint64
@@ -168,6 +180,8 @@ func stepsFrom(s keyState, o *Operation) []keyState {
 		return deleteSteps(s, o)
 	case Renew:
 		return renewSteps(s, o)
+	case Withdraw:
+		return withdrawSteps(s, o)
 	default:
 		return releaseSteps(s, o)
 	}
@@ -181,14 +195,22 @@ var cannot []keyState
 
 // mayBeFree reports whether the claim o can get a new lock in this state.
 func (s *keyState) mayBeFree(o *Operation) bool {
-	return !s.completed && (!s.locked || s.mayHaveLapsed(o))
+	if s.locked {
+		return s.mayHaveLapsed(o) && !s.blocks(o)
+	}
+	return !s.completed
 }
+
+// blocks reports whether the lock refuses the claim o once it has lapsed.
+func (s *keyState) blocks(o *Operation) bool { return (s.protected || o.AtMostOnce) && !o.Reconcile }
 
 // grantTo returns the state after the claim o has got a new lock.
 func (s *keyState) grantTo(o *Operation) keyState {
 	grant := keyState{locked: true, owner: o.Owner, token: o.GotToken, fence: o.Fence, leaseFrom: o.Call, lease: o.Lease}
+	grant.protected = o.AtMostOnce || o.Reconcile
 	if s.locked {
 		grant.since = s.lapse()
+		grant.shared = s.shared || s.owner != o.Owner
 	}
 	return grant
 }
@@ -201,6 +223,10 @@ func claimSteps(s keyState, o *Operation) []keyState {
 		return grantedClaimSteps(s, o)
 	case InProgress:
 		if s.locked && s.owner != o.Owner {
+			return stays(s)
+		}
+	case Blocked:
+		if s.locked && s.mayHaveLapsed(o) && s.blocks(o) {
 			return stays(s)
 		}
 	case Completed:
@@ -321,6 +347,27 @@ func releaseSteps(s keyState, o *Operation) []keyState {
 		return stays(keyState{})
 	case o.Result == Done && !lost:
 		return stays(s)
+	default:
+		return cannot
+	}
+}
+
+// withdrawSteps frees a lock that only this owner has held. A lock that was taken over from another owner lapses instead.
+func withdrawSteps(s keyState, o *Operation) []keyState {
+	next := s
+	held := s.locked && s.owner == o.Owner
+	switch {
+	case held && !s.shared:
+		next = keyState{}
+	case held && o.Call < s.lapse():
+		next.leaseFrom = o.Call
+		next.lease = 0
+	}
+	switch o.Result {
+	case Unknown:
+		return []keyState{s, next}
+	case Done:
+		return stays(next)
 	default:
 		return cannot
 	}
