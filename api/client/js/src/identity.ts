@@ -72,6 +72,8 @@ export interface Identity {
   opening?: string
   /** Returns the hash of the canonical form, if the body ends. The argument says how much of an unread body to read for that. */
   whole?(unread: "none" | "some" | "all"): Promise<string | undefined>
+  /** The part of the body that had not arrived before the claim. */
+  rest?: Rest
 }
 
 export async function identify({ method, target, header, body }: Incoming): Promise<Identity> {
@@ -96,7 +98,7 @@ export async function identify({ method, target, header, body }: Incoming): Prom
   const [path, ...query] = target.split("?")
   const fingerprint = await sha256(utf8(`${method}\n${path}\n${query.join("?")}\n${contentType}\n`), start.subarray(0, startBytes))
   const first = start.length > startBytes && !parsed ? form.parts()(start.subarray(0, startBytes)) : converted
-  return { fingerprint, opening: await sha256(form.head, first.subarray(0, openingBytes)), whole }
+  return { fingerprint, opening: await sha256(form.head, first.subarray(0, openingBytes)), whole, rest }
 }
 
 function wholeOf(rest: Rest, digest: () => Promise<string>): Identity["whole"] {
