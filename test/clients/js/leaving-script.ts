@@ -7,6 +7,12 @@ export const options = { scope: "http", principal: () => "ann", leaseMs: 5000 }
 export const order = { "x-order": "7" }
 export const plainText = { "content-type": "text/plain" }
 
+/** inOrder returns the middleware, with the compressor "before" or "after" it. Without a side, there is no compressor. */
+export function inOrder<T>(middleware: T, compressor: T, side?: string): T[] {
+  if (!side) return [middleware]
+  return side === "before" ? [compressor, middleware] : [middleware, compressor]
+}
+
 export async function ask(script: unknown, step: "run" | "chunk" | "bank" | "left"): Promise<Buffer> {
   const response = await fetch(`${script}/${step}`, { method: "POST" })
   return Buffer.from(await response.arrayBuffer())

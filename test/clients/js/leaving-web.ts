@@ -2,20 +2,21 @@
 import { createReadStream, statSync } from "node:fs"
 import { readFile } from "node:fs/promises"
 import { Hono } from "hono"
+import { compress } from "hono/compress"
 import { HTTPException } from "hono/http-exception"
 import { stream } from "hono/streaming"
 import { idempotency as forFetch } from "syllecta/fetch"
 import { idempotency as forHono } from "syllecta/hono"
-import { ask, chunks, newClient, options, order, plainText, run, webStream } from "./leaving-script.js"
+import { ask, chunks, inOrder, newClient, options, order, plainText, run, webStream } from "./leaving-script.js"
 
 type App = (request: Request) => Response | Promise<Response>
 
-/** headersOf names the length, as a file server does. Otherwise, a disconnect just before the end of the file would cost the body. */
+/** headersOf names the length, as a file server does. */
 const headersOf = (file: string) => ({ ...plainText, "content-length": String(statSync(file).size) })
 
-export function honoApp(): App {
+export function honoApp(compressorSide?: string): App {
   const app = new Hono<{ Variables: { file: string; script?: string } }>()
-  app.use(forHono(newClient(), options), async (c, next) => {
+  app.use(...inOrder(forHono(newClient(), options), compress({ threshold: 0 }), compressorSide), async (c, next) => {
     c.set("script", c.req.header("x-script"))
     c.set("file", await run(c.var.script))
     c.header("x-order", order["x-order"])

@@ -1,4 +1,5 @@
-// The servers for callers who leave, as ../doc.go describes them. The argument names the framework.
+// The servers for callers who leave, as ../doc.go describes them. The first argument names the framework.
+// The second one, "before" or "after", adds a compressor on that side of the middleware.
 import { execFileSync } from "node:child_process"
 import { once } from "node:events"
 import { cpSync, createReadStream, mkdirSync, rmSync, writeFileSync } from "node:fs"
@@ -11,8 +12,9 @@ import { Readable } from "node:stream"
 import { pipeline } from "node:stream/promises"
 import { fileURLToPath } from "node:url"
 import type { FastifyReply } from "fastify"
-import { bankResponse, chunks, newClient, nodeStream, options, order, plainText, reportLeaving, run, webStream } from "./leaving-script.js"
+import { bankResponse, chunks, inOrder, newClient, nodeStream, options, order, plainText, reportLeaving, run, webStream } from "./leaving-script.js"
 
+const compressorSide = process.argv[3]
 const declined = () => Object.assign(new Error("declined"), { statusCode: 402 })
 const failure = () => new Error("the handler fails on purpose")
 
@@ -20,7 +22,9 @@ async function expressServer(): Promise<Server> {
   const { default: express } = await import("express")
   const { idempotency } = await import("syllecta/express")
   const app = express().set("env", "production")
-  app.use(idempotency(newClient(), options), express.json(), async (req, res, next) => {
+  const compression = createRequire(import.meta.url)("compression")
+  app.use(inOrder(idempotency(newClient(), options), compression({ threshold: 0 }), compressorSide))
+  app.use(express.json(), async (req, res, next) => {
     res.locals.script = req.get("x-script")
     res.locals.file = await run(res.locals.script)
     res.set(order)
@@ -52,7 +56,9 @@ async function expressServer(): Promise<Server> {
 async function fastifyServer(http2: boolean): Promise<Server> {
   const { fastify } = await import("fastify")
   const { idempotency } = await import("syllecta/fastify")
-  const app = fastify({ http2 }).register(idempotency(newClient(), options))
+  const { default: compress } = await import("@fastify/compress")
+  const app = fastify({ http2 })
+  for (const plugin of inOrder(idempotency(newClient(), options), compress, compressorSide)) await app.register(plugin, { threshold: 0 })
   const route = (path: string, respond: (reply: FastifyReply, file: string, script: unknown) => unknown) =>
     app.post(path, async (request, reply) => {
       const script = request.headers["x-script"]
@@ -64,8 +70,7 @@ async function fastifyServer(http2: boolean): Promise<Server> {
     reply.code(201)
     return { paid: true }
   })
-  route("/empty", (reply) => void reply.code(204))
-  route("/empty/send", (reply) => reply.code(204).send())
+  route("/empty", (reply) => reply.code(204).send())
   route("/redirect", (reply) => reply.redirect("/orders/7", 303))
   route("/file", (reply, file) => reply.headers(plainText).send(createReadStream(file)))
   route("/large", async (reply, file) => reply.headers(plainText).send(await readFile(file)))
@@ -88,7 +93,7 @@ async function fastifyServer(http2: boolean): Promise<Server> {
 async function webServer(name: "honoApp" | "fetchApp", create = createServer): Promise<Server> {
   const { getRequestListener } = await import("@hono/node-server")
   const apps = await import("./leaving-web.js")
-  return create(getRequestListener(apps[name]()))
+  return create(getRequestListener(apps[name](compressorSide)))
 }
 
 /** nextServer builds a site with one route for all paths. It runs in this process, so that it ends with the test. */
