@@ -17,14 +17,16 @@ from ._steps import Steps
 MAX_BODY_BYTES = 256 << 10
 MAX_HEADERS, MAX_HEADERS_BYTES = 62, 8000  # the API's limits, less the room for _FORM and _REQUEST
 MAX_DECODED_BYTES = 16 << 20
+WITHOUT_BODY = (204, 304)
 
 _FORM = "syllecta-body"
 _REQUEST = "syllecta-request"
 _BYTES = "syllecta-bytes"
 _NEVER_SAVED = {
-    *("set-cookie", "date", "content-length", "idempotent-replayed", _FORM, _REQUEST, _BYTES),
+    *("set-cookie", "authorization", "ratelimit", "date", "content-length", "idempotent-replayed", _FORM, _REQUEST, _BYTES),
     *("connection", "keep-alive", "proxy-authenticate", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade"),
 }
+_NEVER_SAVED_PREFIXES = ("ratelimit-", "x-ratelimit-", "x-rate-limit-")  # a replay would report an outdated limit
 
 
 def join_headers(lines: Iterable[tuple[bytes, bytes]]) -> dict[str, bytes]:
@@ -37,8 +39,8 @@ def join_headers(lines: Iterable[tuple[bytes, bytes]]) -> dict[str, bytes]:
 
 def save(lock: Lock, status: int, headers: dict[str, bytes], body: bytes | None, request_hash: str) -> Steps[None]:
     """Saves as much as the cluster accepts. It only logs a failure: the handler has run, so its response must be sent."""
-    unsaved = _NEVER_SAVED | {name.strip() for name in headers.get("connection", b"").decode("latin-1").lower().split(",")}
-    saved = _saved_headers({name: value for name, value in headers.items() if name not in unsaved})
+    of_connection = {name.strip() for name in headers.get("connection", b"").decode("latin-1").lower().split(",")}
+    saved = _saved_headers({name: value for name, value in headers.items() if _is_replayed(name) and name not in of_connection})
     if request_hash:
         saved[_REQUEST] = request_hash
     forms = _forms(body)
@@ -51,8 +53,12 @@ def save(lock: Lock, status: int, headers: dict[str, bytes], body: bytes | None,
     try:
         yield from save_next()
     except SyllectaError as error:
-        prospect = "a retry may run the handler again" if is_verdict(error) else "the client keeps retrying"
+        prospect = "a retry does not get this response" if is_verdict(error) else "the client keeps retrying"
         log.error("cannot save a response in scope %s; %s: %s", lock.scope, prospect, error)
+
+
+def _is_replayed(name: str) -> bool:
+    return name not in _NEVER_SAVED and not name.startswith(_NEVER_SAVED_PREFIXES)
 
 
 def _saved_headers(headers: dict[str, bytes]) -> dict[str, str]:
@@ -76,8 +82,11 @@ def request_of(record: Record) -> str:
     return str(record.headers.get(_REQUEST, ""))
 
 
-def load(record: Record, accept_encoding: str) -> tuple[dict[str, str], bytes]:
-    """Returns the headers and the body. Bytes of a header that are not UTF-8 are surrogate escapes."""
+def load(record: Record, accept_encoding: str) -> tuple[dict[str, str], bytes | None]:
+    """Returns the headers, and the body unless it was not kept or cannot be decoded.
+
+    Bytes of a header that are not UTF-8 are surrogate escapes.
+    """
     body: bytes | None
     headers = {name.lower(): value if isinstance(value, str) else ", ".join(value) for name, value in record.headers.items()}
     for name, _, exact in (item.strip().partition("=") for item in headers.get(_BYTES, "").split(",")):
@@ -105,10 +114,7 @@ def load(record: Record, accept_encoding: str) -> tuple[dict[str, str], bytes]:
         del headers["content-encoding"]
         for coding in reversed(codings):
             body = body and _decode(body, coding)
-    if body is None:
-        headers.pop("content-encoding", None)  # an empty body is not valid gzip
-        headers["idempotent-body-omitted"] = "true"
-    return {name: value for name, value in headers.items() if name not in _NEVER_SAVED}, body or b""
+    return {name: value for name, value in headers.items() if _is_replayed(name)}, body
 
 
 def _coding(item: str) -> str:
