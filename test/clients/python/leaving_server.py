@@ -21,6 +21,13 @@ from uvicorn.protocols.http.h11_impl import H11Protocol
 
 OPTIONS: dict[str, Any] = {"client": Syllecta(timeout=60), "scope": "http", "principal": lambda asgi: "ann", "lease": 5}
 OWN = {"X-Order": "7"}
+FASTAPI_LAYERS = {  # the first layer is the outermost
+    "fastapi": ["ours"],
+    "fastapi-with-inner-middleware": ["ours", "passing"],
+    "fastapi-with-outer-middleware": ["passing", "ours"],
+    "fastapi-with-inner-gzip": ["ours", "gzip", "passing"],
+    "fastapi-with-outer-gzip": ["gzip", "passing", "ours"],
+}
 urlpatterns: list[Any] = []
 
 
@@ -90,6 +97,8 @@ def starlette_app() -> Any:
 
 def fastapi_app(row: str) -> Any:
     from fastapi import FastAPI, Request, Response
+    from starlette.middleware.base import BaseHTTPMiddleware
+    from starlette.middleware.gzip import GZipMiddleware
 
     app = FastAPI()
 
@@ -108,15 +117,17 @@ def fastapi_app(row: str) -> Any:
     def handle(request: Request) -> Any:
         return starlette_response(request, work(request))
 
-    if row == "fastapi-with-inner-middleware":
-        app.middleware("http")(lambda request, call_next: call_next(request))
-    app.add_middleware(IdempotencyMiddleware, **OPTIONS)
-    if row == "fastapi-with-outer-middleware":
-        app.middleware("http")(lambda request, call_next: call_next(request))
+    add = {
+        "ours": lambda: app.add_middleware(IdempotencyMiddleware, **OPTIONS),
+        "gzip": lambda: app.add_middleware(GZipMiddleware, minimum_size=1),
+        "passing": lambda: app.add_middleware(BaseHTTPMiddleware, dispatch=lambda request, call_next: call_next(request)),
+    }
+    for layer in reversed(FASTAPI_LAYERS[row]):
+        add[layer]()
     return app
 
 
-def django_app() -> Any:
+def django_app(row: str) -> Any:
     from django.conf import settings
     from django.core.asgi import get_asgi_application
     from django.http import FileResponse, HttpResponse, HttpResponseRedirect, JsonResponse, StreamingHttpResponse
@@ -149,7 +160,8 @@ def django_app() -> Any:
         await asyncio.to_thread(work, request)
         return JsonResponse({"id": 7}, status=201, headers=OWN)
 
-    settings.configure(ROOT_URLCONF=__name__, SECRET_KEY="test")
+    middleware = ["django.middleware.gzip.GZipMiddleware"] if row == "django-with-gzip" else []
+    settings.configure(ROOT_URLCONF=__name__, SECRET_KEY="test", MIDDLEWARE=middleware)
     urlpatterns.extend([re_path("^json/async$", async_view), re_path("", view)])
     return IdempotencyMiddleware(get_asgi_application(), **OPTIONS)
 
@@ -177,4 +189,4 @@ async def serve(app: Any) -> None:
 
 when_input_ends(lambda: os._exit(0))
 row = sys.argv[1]
-asyncio.run(serve(django_app() if row == "django" else starlette_app() if row == "starlette" else fastapi_app(row)))
+asyncio.run(serve(django_app(row) if row.startswith("django") else starlette_app() if row == "starlette" else fastapi_app(row)))
