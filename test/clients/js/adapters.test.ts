@@ -38,37 +38,33 @@ describe("adapters", { concurrency: true }, () => {
     assert.throws(() => guard(syllecta, { tool: "mail" }, mustNotRun), /key or run/)
   })
 
-  test("guard: with run, warns once if a later argument looks like a part of the request", async (t) => {
-    const warn = t.mock.method(console, "warn", () => {})
-    const warningsOf = (tool: string) => warn.mock.calls.map((call) => call.arguments[0]).filter((message) => message.includes(`"${tool}"`))
+  test("guard: with run, a later argument that looks like a part of the request is an error", async () => {
     const run = newKey()
+    const refund = guard(syllecta, { tool: "positional", run }, (_customer: string, _orderId: string) => mustNotRun())
+    for (const orderId of ["order-1", "order-2"]) await assert.rejects(refund("ann", orderId), { name: "TypeError", message: /only the first argument/ })
 
-    const refund = guard(syllecta, { tool: "positional", run }, (_customer: string, orderId: string) => orderId)
-    assert.equal(await refund("ann", "order-1"), "order-1")
-    assert.equal(await refund("ann", "order-2"), "order-1")
-    const hash = createHash("sha256").update('"ann"').digest("hex")
-    assert.equal((await syllecta.get("positional", `${run}:${hash}`)).state, "completed")
-    assert.equal(warningsOf("positional").length, 1)
-    assert.match(warningsOf("positional")[0], /only the first argument/)
+    const tool = guard(syllecta, { tool: "sound", run }, (..._params: unknown[]) => "ran")
+    for (const params of [["ann"], ["ann", run], ["ann", { toolCallId: "call-1" }], [{ customer: "ann" }, "call-1"]]) {
+      assert.equal(await tool(...params), "ran")
+    }
+    const keyed = guard(syllecta, { tool: "sound", key: (_customer, orderId) => orderId }, (_customer: string, _orderId: string) => "ran")
+    assert.equal(await keyed("ann", newKey()), "ran")
+  })
 
-    const quiet = guard(syllecta, { tool: "quiet", run }, (..._params: unknown[]) => 1)
-    await quiet("ann")
-    await quiet("ann", run)
-    await quiet("ann", { toolCallId: "call-1" })
-    await quiet({ customer: "ann" }, "call-1")
-    await guard(syllecta, { tool: "quiet", key: (_customer, orderId) => orderId }, (_customer: string, _orderId: string) => 1)("ann", run)
-    assert.deepEqual(warningsOf("quiet"), [])
+  test("guard: a meaningless key or run is an error", async () => {
+    await assert.rejects(guard(syllecta, { tool: "mail", key: () => "undefined" }, mustNotRun)(), /key is "undefined"/)
+    await assert.rejects(guard(syllecta, { tool: "mail", run: () => "undefined" }, mustNotRun)(), /run must return/)
   })
 
   for (const aborted of [false, true]) {
-    test(`guard: ${aborted ? "an aborted call never runs" : "a failed call runs"} again`, async () => {
+    test(`guard: ${aborted ? "an aborted" : "a failed"} call never runs again`, async () => {
       const [key, abort] = [newKey(), new AbortController()]
-      const refund = guard(syllecta, { tool: "refund", key: () => key, leaseMs: aborted ? 1000 : 60_000, waitMs: 60_000 }, (_args: object, _context: object) => {
+      const refund = guard(syllecta, { tool: "refund", key: () => key, leaseMs: 1000, waitMs: 60_000 }, (_args: object, _context: object) => {
         if (aborted) abort.abort()
-        throw new Error("hung up")
+        throw new Error("deadlock detected")
       })
       await assert.rejects(refund({}, { abortSignal: abort.signal }))
-      await assert.rejects(refund({}, {}), aborted ? /refund: it is unknown whether this happened; check before you call it again/ : /hung up/)
+      await assert.rejects(refund({}, {}), /refund: it is unknown whether this happened; check before you call it again/)
     })
   }
 
@@ -94,7 +90,7 @@ describe("adapters", { concurrency: true }, () => {
   })
 
   test("Powertools: a value that cannot be saved is not kept", async () => {
-    for (const value of [1n, "a".repeat(300_000)]) {
+    for (const value of [1n, "a".repeat(300_000), new Set([1])]) {
       const event = { id: newKey(), amount: 1 }
       assert.equal(await lambda(() => value)(event), value)
       await assert.rejects(lambda(mustNotRun)(event), ({ cause }) => cause.code === "value_not_kept")

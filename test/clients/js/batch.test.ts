@@ -3,7 +3,7 @@ import assert from "node:assert/strict"
 import { describe, test } from "node:test"
 import { Syllecta } from "syllecta"
 import { idempotency } from "syllecta/fetch"
-import { latch, mustNotRun, newKey, until } from "./fixtures.js"
+import { latch, mustNotRun, newKey, until, untilState } from "./fixtures.js"
 import { syllecta } from "./shop.js"
 
 type Sent = { route: string; kinds: string[]; body: string }
@@ -61,6 +61,25 @@ describe("batches", { concurrency: true }, () => {
     const [free, ...done] = await Promise.all([newKey(), ...keys].map((key) => syllecta.claim("s", key)))
     assert.ok(free.lock)
     assert.deepEqual(done.map(({ record }) => record.json), texts)
+  })
+
+  test("keep large integers", async () => {
+    const { client, batches } = watched()
+    const keys = newKeys(3)
+    for (const key of keys) await syllecta.save("s", key, { json: "9007199254740993" })
+    const values = await Promise.all(keys.map((key) => client.once("s", key, mustNotRun)))
+    assert.deepEqual(values, Array(3).fill(9007199254740993n))
+    assert.ok(batches().length > 0, "no claims travelled together")
+  })
+
+  test("let a blocked key fail alone", async () => {
+    const { client, batches } = watched()
+    const blocked = newKey()
+    await syllecta.claim("s", blocked, { atMostOnce: true, leaseMs: 1000 })
+    await untilState("s", blocked, "lapsed")
+    const calls = [newKey(), blocked, newKey()].map((key) => client.once("s", key, () => "ran").catch(({ code }) => code))
+    assert.deepEqual(await Promise.all(calls), ["ran", "outcome_unknown", "ran"])
+    assert.ok(batches().some(({ body }) => body.includes(blocked)), "the claim travelled alone")
   })
 
   test("let a bad operation fail alone", async () => {

@@ -108,7 +108,7 @@ describe("the client", { concurrency: true }, () => {
       [() => syllecta.claim("s", "k", { leaseMs: 30 }), /leaseMs.*1000/],
       [() => syllecta.claim("s", "k", { waitMs: NaN }), /waitMs/],
       [() => syllecta.claim("s", "k", { ttlSeconds: NaN }), /ttlSeconds/],
-      [() => syllecta.claim("s", "k", { atMostOnce: true, fingerprint: "f".repeat(240) }), /fingerprint.*239/],
+      [() => syllecta.claim("s", "k", { atMostOnce: true, fingerprint: "f".repeat(257) }), /fingerprint.*256/],
       [() => syllecta.save("s", "k", { json: '1,"status":500' }), SyntaxError],
     ]
     for (const [call, want] of cases) await assert.rejects(async () => call(), want)

@@ -83,5 +83,7 @@ test("a blocked key is logged with its owner, and its 409 says so", async (t) =>
   assert.deepEqual(outcomes(), ["in_doubt", "refused"])
   const { owner } = await client.get("s", seen[0].key)
   assert.equal(warn.mock.callCount(), 2)
-  for (const { arguments: [line] } of warn.mock.calls) assert.ok(line.includes(seen[0].key) && line.includes(owner), line)
+  const lines = warn.mock.calls.map((call) => call.arguments[0])
+  for (const line of lines) assert.ok(line.includes(seen[0].key), line)
+  assert.ok(lines[0].includes(owner), lines[0])
 })

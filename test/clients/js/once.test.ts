@@ -1,6 +1,5 @@
 // What once does with the values and errors of real programs, and how it settles a doubt.
 import assert from "node:assert/strict"
-import { readFile } from "node:fs/promises"
 import { request } from "node:http"
 import { text } from "node:stream/consumers"
 import { describe, mock, test } from "node:test"
@@ -51,20 +50,22 @@ describe("a fingerprint that is no string", { concurrency: true }, () => {
         assert.ok((await syllecta.claim("s", key, options)).retryAfterMs)
         await lock.complete({ status: 200, json: '"paid"' })
 
-        assert.equal((await syllecta.get("s", key)).fingerprint.split("#")[0], String(own))
+        assert.equal((await syllecta.get("s", key)).fingerprint, String(own))
         assert.equal(await syllecta.once("s", key, mustNotRun, options), "paid")
         await assert.rejects(syllecta.once("s", key, mustNotRun, { fingerprint: other, atMostOnce }), mismatch)
       })
     }
   }
 
-  for (const [name, make] of Object.entries({ object: (cents) => ({ cents }), promise: async (cents) => cents, function: (cents) => () => cents })) {
-    test(`the text of any ${name} is the same, so it causes a warning, and no replay with atMostOnce`, async () => {
-      const client = new Syllecta()
-      const scope = newKey()
-      assert.equal(await client.once(scope, "k", () => "paid", { fingerprint: make(1), atMostOnce: true }), "paid")
-      await assert.rejects(client.once(scope, "k", mustNotRun, { fingerprint: make(2), atMostOnce: true }), mismatch)
-      assert.equal(warningsOf(scope).length, 1)
+  const order = { cents: 1 }
+  const opaque = { object: order, list: [order], promise: Promise.resolve(1), function: () => 1, NaN, text: `${order}`, missing: "undefined" }
+  for (const [name, fingerprint] of Object.entries(opaque)) {
+    test(`is an error before the work if all requests would share it: ${name}`, async () => {
+      const key = newKey()
+      for (const atMostOnce of [false, true]) {
+        await assert.rejects(syllecta.once("s", key, mustNotRun, { fingerprint, atMostOnce }), { name: "TypeError", message: /cannot tell requests apart/ })
+      }
+      assert.equal((await syllecta.get("s", key)).state, "absent")
     })
   }
 })
@@ -74,6 +75,12 @@ describe("a value", { concurrency: true }, () => {
   circle["é".repeat(300)] = circle
   for (const [name, make, options] of [
     ["a BigInt", () => ({ cents: 1n })],
+    ["a Map", () => new Map([["a", 1]])],
+    ["a Set in an array", () => ({ items: [{ tags: new Set([1]) }] })],
+    ["a Set after many other losses", () => [NaN, NaN, NaN, NaN, NaN, NaN, new Set([1])]],
+    ["a Map of another realm", () => runInNewContext("new Map([[1, 2]])")],
+    ["a Map in an instance", () => new (class Cart { lines = new Map([["a", 1]]) })()],
+    ["a Map from toJSON", () => ({ toJSON: () => new Map([["a", 1]]) })],
     ["a circle", () => circle],
     ["300 KB", () => "a".repeat(300_000)],
     ["20 MB", () => "a".repeat(20_000_000)],
@@ -108,8 +115,10 @@ describe("a value", { concurrency: true }, () => {
       }
     }
     for (const [value, want] of [
-      [new Map([[1, 2]]), /the Map at "value"/],
-      [{ items: [{ tags: new Set([1]) }], total: NaN }, /the Set at "value.items.0.tags", the NaN at "value.total"/],
+      [{ items: [{ price: Infinity }], total: NaN }, /the Infinity at "value.items.0.price", the NaN at "value.total"/],
+      [await fetch(`${bank}/200`), /Response/],
+      [{ $metadata: { httpStatusCode: 200 }, Payload: Object.assign(Uint8Array.of(1), { transformToString() {} }) }, /function/],
+      [new (class Message { fields = new Map([["id", 1]]); toJSON = () => Object.fromEntries(this.fields) })(), /^$/],
       [new Response("paid"), /Response/],
       [[new Money(), -Infinity], /Money.*-Infinity/],
       [{ receipt: Promise.resolve(1), error: Object.assign(new Error("no"), { code: 1 }) }, /Promise.*Error/],
@@ -121,6 +130,28 @@ describe("a value", { concurrency: true }, () => {
       assert.deepEqual(await syllecta.once(scope, "k", () => value), await syllecta.once(scope, "k", mustNotRun))
       assert.match(warningsOf(scope).join(), want)
     }
+  })
+
+  for (const [json, want] of [
+    ["9007199254740993", 9007199254740993n],
+    ['{"id": -9007199254740993, "name": "ann", "cents": 50}', { id: -9007199254740993n, name: "ann", cents: 50 }],
+    ["[[18446744073709551615], 1152921504606846976, 9007199254740993.00]", [[2n ** 64n - 1n], 2n ** 60n, 9007199254740993n]],
+    ['["9007199254740993", "\\" 9007199254740993 \\\\", 9007199254740993]', ["9007199254740993", '" 9007199254740993 \\', 9007199254740993n]],
+    ["[9007199254740991, 0.9007199254740993123, 9007199254740993e-30]", [2 ** 53 - 1, Number("0.9007199254740993123"), Number("9007199254740993e-30")]],
+  ]) {
+    test(`keeps the integers that another language has saved: ${json}`, async () => {
+      const key = newKey()
+      await syllecta.save("s", key, { json })
+      assert.deepEqual(await syllecta.once("s", key, mustNotRun), want)
+      assert.deepEqual((await syllecta.get("s", key)).record.body, want)
+    })
+  }
+
+  test("keeps its own large numbers as numbers", async () => {
+    const key = newKey()
+    const value = [2 ** 53, -(2 ** 60), 1e20, 1e21, Number.MAX_VALUE, 0.1 + 0.2]
+    assert.deepEqual(await syllecta.once("s", key, () => value), value)
+    assert.deepEqual(await syllecta.once("s", key, mustNotRun), value)
   })
 
   test("passes through the user's encoder and decoder, for the first caller too", async () => {
@@ -154,38 +185,44 @@ describe("with atMostOnce", { concurrency: true }, () => {
     })
   }
 
-  test("a failure keeps the key however it is wrapped", async () => {
-    const dropped = await libraries.axios("drop").catch((error) => error)
-    const circle = new Error("one")
-    circle.cause = new Error("two", { cause: new AggregateError([circle, dropped]) })
-    for (const work of [
-      () => Promise.reject(circle),
-      () => Promise.reject(Object.assign(new Error("query failed"), { driverError: dropped })),
-      () => Promise.reject({ errors: [{ code: "ECONNRESET" }] }),
-      () => Promise.reject(new Error(`charge failed: ${dropped.message}`)),
-      () => Promise.reject(runInNewContext('Object.assign(new Error(), { name: "AbortError" })')),
-      () => Promise.reject(Object.assign(new Error("14 UNAVAILABLE"), { code: 14, details: "", metadata: {} })),
-      () => Promise.reject(new Error("Connection terminated unexpectedly")),
-      () => axios.get(`${bank}/hang`, { signal: AbortSignal.timeout(10), proxy: false }),
-      ...["408", "500", "503"].flatMap((status) => [() => libraries.axios(status), () => libraries.stripe(status)]),
-      async () => Promise.reject(new Error("not charged", { cause: await fetch(`${bank}/500`) })),
-      () => Promise.reject({ $metadata: { httpStatusCode: 500 } }),
-      () => Promise.reject({ status: 504 }),
-      () => readFile("."),
-    ]) {
-      assert.equal(await stateAfter(work), "locked", String(work))
+  test("a deadlock after the charge blocks the key for every caller", async () => {
+    const key = newKey()
+    const work = () => Promise.reject(new Error("deadlock detected"))
+    await assert.rejects(syllecta.once("s", key, work, { atMostOnce: true, leaseMs: 5000 }), /deadlock/)
+    for (const atMostOnce of [true, false]) {
+      await assert.rejects(syllecta.once("s", key, mustNotRun, { atMostOnce }), { code: "outcome_unknown" })
     }
   })
 
-  test("the program's own errors, and a refusal, release the key", async () => {
-    class OrderCancelledError extends Error {}
-    const circle = new Error("declined")
-    circle.cause = circle
-    const errors = [circle, new OrderCancelledError("order cancelled"), new RangeError("timeout must be positive"), { code: 14 }, "declined", null]
-    errors.push({ statusCode: 500 }, { status: 500, response: { statusCode: 500 } }) // as those of http-errors and Nest
-    for (const work of [...errors.map((error) => () => Promise.reject(error)), () => libraries.axios("402"), () => libraries.stripe("402")]) {
-      assert.equal(await stateAfter(work), "absent")
-    }
+  test("a retry with the program's own owner does not enter the live lock", async () => {
+    const key = newKey()
+    const options = { atMostOnce: true, owner: "mine", waitMs: 0 }
+    await using _ = await syllecta.lock("s", key, options)
+    await assert.rejects(syllecta.once("s", key, mustNotRun, options), { code: "in_progress" })
+  })
+
+  test("a claim whose responses are lost until its lease has expired frees the key", async () => {
+    const key = newKey()
+    const client = new Syllecta({
+      timeoutMs: 60_000,
+      async fetch(url, init) {
+        const response = await fetch(url, init)
+        if (!(await response.clone().text()).includes('"token"')) return response
+        await untilState("s", key, "lapsed")
+        throw new Error("connection reset")
+      },
+    })
+    await assert.rejects(client.once("s", key, mustNotRun, { atMostOnce: true, leaseMs: 1000 }), { code: "outcome_unknown" })
+    await client.flush()
+    assert.equal((await syllecta.get("s", key)).state, "absent")
+  })
+
+  test("the result of a client that appends a suffix to its fingerprint is replayed", async () => {
+    const key = newKey()
+    const lock = await syllecta.lock("s", key, { fingerprint: "card#0123456789abcdef" })
+    await lock.complete({ body: "paid" })
+    assert.equal(await syllecta.once("s", key, mustNotRun, { atMostOnce: true, fingerprint: "card" }), "paid")
+    await assert.rejects(syllecta.once("s", key, mustNotRun, { atMostOnce: true, fingerprint: "other" }), { code: "fingerprint_mismatch" })
   })
 })
 
@@ -198,6 +235,15 @@ describe("reconcile", { concurrency: true }, () => {
     await untilState("s", key, "lapsed")
     return key
   }
+
+  test("protects its work from callers that lack it", async () => {
+    const key = newKey()
+    const work = () => Promise.reject(new Error("deadlock detected"))
+    await assert.rejects(syllecta.once("s", key, work, { reconcile: mustNotRun, ambiguousLeaseMs: 1000 }), /deadlock/)
+    for (const atMostOnce of [true, false]) {
+      await assert.rejects(syllecta.once("s", key, mustNotRun, { atMostOnce }), { code: "outcome_unknown" })
+    }
+  })
 
   test("is left out for a new key", async () => {
     assert.equal(await syllecta.once("s", newKey(), ({ takeover }) => takeover, { reconcile: mustNotRun }), false)
@@ -214,16 +260,17 @@ describe("reconcile", { concurrency: true }, () => {
 
   test("follows any error, and keeps the doubt while it fails or is unclear", async () => {
     const key = newKey()
-    await assert.rejects(syllecta.once("s", key, () => assert.fail("declined"), { reconcile: mustNotRun }), /declined/)
-    await assert.rejects(syllecta.once("s", key, mustNotRun, { reconcile: () => assert.fail("cannot tell") }), /cannot tell/)
-    await assert.rejects(syllecta.once("s", key, mustNotRun, { reconcile() {} }), /reconcile must return/)
+    const soon = { ambiguousLeaseMs: 1000 }
+    await assert.rejects(syllecta.once("s", key, () => assert.fail("declined"), { ...soon, reconcile: mustNotRun }), /declined/)
+    await assert.rejects(syllecta.once("s", key, mustNotRun, { ...soon, reconcile: () => assert.fail("cannot tell") }), /cannot tell/)
+    await assert.rejects(syllecta.once("s", key, mustNotRun, { ...soon, reconcile() {} }), /reconcile must return/)
     await assert.rejects(syllecta.once("s", key, mustNotRun, { reconcile: () => Promise.reject(new Final("refused")) }), Final)
     await assert.rejects(syllecta.once("s", key, mustNotRun, { reconcile: mustNotRun }), { name: "Final", message: "refused" })
   })
 
   test("that finds an empty array gets a warning", async () => {
     const scope = newKey()
-    await assert.rejects(syllecta.once(scope, "k", () => assert.fail("declined"), { reconcile: mustNotRun }))
+    await assert.rejects(syllecta.once(scope, "k", () => assert.fail("declined"), { reconcile: mustNotRun, ambiguousLeaseMs: 1000 }))
     assert.deepEqual(await syllecta.once(scope, "k", mustNotRun, { reconcile: () => ({ happened: true, value: [] }) }), [])
     assert.match(warningsOf(scope).join(), /empty array.*happened: false/)
   })
@@ -232,10 +279,9 @@ describe("reconcile", { concurrency: true }, () => {
     const [first, second] = ["first card", "second card"].map((fingerprint) => ({ fingerprint, atMostOnce }))
 
     test(`lets another request run if nothing happened, atMostOnce: ${atMostOnce}`, async () => {
-      const key = newKey()
-      await assert.rejects(syllecta.once("s", key, () => assert.fail("declined"), { ...first, reconcile: mustNotRun }), /declined/)
-      assert.equal(await syllecta.once("s", key, () => "paid", { ...second, reconcile: nothing }), "paid")
-      assert.match((await syllecta.get("s", key)).fingerprint, /^second card/)
+      const key = await crashed(first)
+      assert.equal(await syllecta.once("s", key, () => "paid", { ...second, reconcile: nothing, reconcileOthers: true }), "paid")
+      assert.equal((await syllecta.get("s", key)).fingerprint, "second card")
       await assert.rejects(syllecta.once("s", key, mustNotRun, { ...first, reconcile: mustNotRun }), { code: "fingerprint_mismatch" })
     })
 
@@ -309,6 +355,16 @@ describe("a key", { concurrency: true }, () => {
     proceed.open()
     await first.then(ended.open)
     assert.deepEqual(await Promise.all([first, second, later]), [1, 1, 1])
+  })
+
+  test("that a mistake has made is an error before the work, and its record can still be read", async () => {
+    const scope = newKey()
+    for (const key of [undefined, null, NaN, {}].map(String)) {
+      await assert.rejects(syllecta.once(scope, key, mustNotRun), { name: "TypeError", message: /different requests would share/ })
+      await syllecta.save(scope, key, { body: 1 })
+      assert.equal((await syllecta.get(scope, key)).record.body, 1)
+    }
+    assert.equal(await syllecta.once(scope, "null-1", () => "paid"), "paid")
   })
 
   test("can be a number that is exact", async () => {

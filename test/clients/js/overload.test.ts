@@ -15,7 +15,7 @@ type Fields = { scope: string; key: string; waitMs?: number }
 type Outcome = { status?: number; [field: string]: unknown }
 type Script = (kind: string, fields: Fields) => Outcome | Promise<Outcome>
 
-const granted = { cached: false, locked: true, token: "t", fence: 1, leaseMs: 0 }
+const granted = { cached: false, locked: true, token: "t", fence: 1, leaseMs: 0, atMostOnce: true }
 const inProgress = { cached: false, locked: false, retryAfterMs: 1500 }
 const busy = { status: 503, code: "busy", retryAfterMs: 1000 }
 const kinds: Record<string, string> = {
@@ -272,18 +272,18 @@ for (const { name, first, withdrawn } of [
 ]) {
   test(name, async (t) => {
     const jobs = new Import(t)
-    const read = new Set<string>()
+    const released = new Set<string>()
     let claims = 0
     jobs.script = (kind, { key }) => {
       if (kind === "claim") return ++claims <= 2 ? first() : busy
-      read.add(key)
-      return { cached: false, state: "absent" }
+      if (kind === "release") released.add(key)
+      return { ok: true }
     }
     jobs.start(2, () => 1)
     await jobs.turn()
     await jobs.turn(jobs.client.flush())
     assert.equal(jobs.rejected.length, 2)
-    assert.equal(read.size, withdrawn)
+    assert.equal(released.size, withdrawn)
   })
 }
 

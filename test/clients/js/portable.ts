@@ -35,8 +35,12 @@ export async function checkPortable(options: ClientOptions) {
   expect(await lost.catch((error) => error.code), "lock_lost")
 
   const reconcile = () => ({ happened: true, value: "found" })
-  await syllecta.once(scope, "doubt", () => Promise.reject(new Error("broken")), { reconcile }).catch(() => {})
+  await syllecta.once(scope, "doubt", () => Promise.reject(new Error("broken")), { reconcile, ambiguousLeaseMs: 1000 }).catch(() => {})
   expect(await syllecta.once(scope, "doubt", count, { reconcile }), "found")
+
+  await syllecta.save(scope, "large", { json: '{"id":9007199254740993,"name":"ann"}' })
+  const large = await syllecta.once<object>(scope, "large", () => ({}))
+  expect(Object.values(large).map(String), ["9007199254740993", "ann"])
 
   const tool = guard(syllecta, { tool: scope, run: "1" }, count)
   expect([await tool(), await tool()], [2, 2])

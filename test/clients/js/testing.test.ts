@@ -49,8 +49,8 @@ const cases: Record<string, () => Promise<void>> = {
     }
   },
 
-  async "a retry after an error reconciles at once"() {
-    const { charges, pay } = shop({ reconciles: true })
+  async "a retry after an error reconciles if it waits for ambiguousLeaseMs"() {
+    const { charges, pay } = shop({ reconciles: true, ambiguousLeaseMs: 5000 })
     await assert.rejects(pay(() => Promise.reject(new Error(`lost ${charges.push(1)}`))), /lost/)
     assert.deepEqual([await pay(), charges.length], [1, 1])
   },
@@ -142,7 +142,7 @@ const cases: Record<string, () => Promise<void>> = {
     const { fake, pay } = shop({ atMostOnce: true })
     await assert.rejects(pay(() => JSON.parse("{x")), SyntaxError)
     await fake.advance(60_000)
-    await assert.rejects(pay(), { code: "outcome_unknown", message: /parse before once, or name that error in safeErrors/ })
+    await assert.rejects(pay(), { code: "outcome_unknown", message: /save or delete the record.*name that error in safeErrors/ })
   },
 
   async "wrong use is refused"() {

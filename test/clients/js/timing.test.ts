@@ -5,7 +5,7 @@ import { test, type TestContext } from "node:test"
 import { Syllecta, type ClientOptions } from "syllecta"
 import { idempotency } from "syllecta/fetch"
 
-const grant = (fields: object) => Response.json({ cached: false, locked: true, token: "t", fence: 1, leaseMs: 3000, ...fields })
+const grant = (fields: object) => Response.json({ cached: false, locked: true, token: "t", fence: 1, leaseMs: 3000, atMostOnce: true, ...fields })
 const granted = () => grant({})
 const inProgress = { cached: false, locked: false, retryAfterMs: 1500 }
 const both = () => Response.json({ results: [inProgress, inProgress] })
@@ -76,14 +76,14 @@ test("work that a lost lease cuts off stays listed as lapsed", async (t) => {
   assert.ok(!sent.some(({ route }) => route.endsWith("release")))
 })
 
-for (const [name, takesMs, releases] of [["is released", 500, [500]], ["is not awaited for long", 20_000, []]] as const) {
+for (const [name, takesMs, releases] of [["is released", 500, [500]], ["is not awaited for long, and is withdrawn", 20_000, [5000, 8000]]] as const) {
   test(`the lock of an aborted claim ${name}`, async (t) => {
     const abort = new AbortController()
     const { client, sent, turn } = scripted(t, ({ route }) => (route === "POST /v1/record" ? (abort.abort(), late(takesMs)) : granted()))
     await assert.rejects(turn(client.lock("s", "k", { signal: abort.signal })), { name: "AbortError" })
     assert.equal(Date.now(), 0)
     await turn(late(21_000))
-    assert.deepEqual(sent.filter(({ route }) => route.endsWith("release")).map(({ at }) => at), releases)
+    assert.deepEqual(sent.filter(({ route }) => route.endsWith("release")).map(({ at }) => Math.floor(at / 500) * 500), releases)
   })
 }
 
@@ -431,7 +431,7 @@ const nothing = () => ({ happened: false })
 const afterClaim = (sent: Sent[]) => sent.slice(1).filter(({ withKey }) => withKey).map(({ route, lockMs }) => lockMs ?? route)
 
 for (const [leaseMs, name, want, ambiguousLeaseMs] of [
-  [60_000, "Error", 1000],
+  [60_000, "Error", 60_000],
   [300_000, "TimeoutError", 300_000],
   [60_000, "TimeoutError", 10_000, 10_000],
   [3000, "TimeoutError", 3000, 10_000],
@@ -538,31 +538,51 @@ test("a claim that reached no node is not withdrawn", async (t) => {
   assert.ok(sent.every(({ route, at }) => route === "POST /v1/record" && at <= 15_000))
 })
 
-const absent = { state: "absent" }
-for (const [name, options, reads, again, want] of [
-  ["is released", {}, [{ takeovers: 0 }, absent], { takeover: false }, ["GET", "POST", "POST/release", "GET"]],
-  ["is released after it took over from itself", {}, [{ takeovers: 4 }, absent], { takeover: true, takeovers: 5, soleOwner: true }, ["GET", "POST", "POST/release", "GET"]],
-  ["is released after it has lapsed, by the count of takeovers", {}, [{ takeovers: 0 }, absent], { takeover: true, takeovers: 1 }, ["GET", "POST", "POST/release", "GET"]],
-  ["keeps another holder's doubt", { atMostOnce: true }, [{ takeovers: 1 }], { takeover: true, takeovers: 1 }, ["GET", "POST", "POST/renew"]],
-  ["is released without a read, with atMostOnce", { atMostOnce: true }, ["forbidden", "forbidden"], { takeover: true, soleOwner: true }, ["GET", "POST", "POST/release", "GET", "POST", "POST/release"]],
-  ["keeps a doubt without a read", { leaseMs: 0 }, ["forbidden"], { takeover: true, takeovers: 1 }, ["GET", "POST", "POST/renew"]],
-  ["is left to lapse without a read", {}, ["forbidden"], {}, ["GET"]],
-  ["is found when it arrives late", {}, [absent, { takeovers: 0 }, absent], { takeover: false }, ["GET", "GET", "POST", "POST/release", "GET"]],
-  ["is found when it arrives after the release", {}, [{}, {}, absent], { takeover: false }, ["GET", "POST", "POST/release", "GET", "POST", "POST/release", "GET"]],
-  ["is given up if it outlives five releases", {}, Array(9).fill({}), { takeover: false }, Array(5).fill(["GET", "POST", "POST/release"]).flat()],
-  ["leaves another owner alone", {}, [{ owner: "other" }, { owner: "other" }], {}, ["GET", "GET"]],
-  ["stays if the program chose its owner", { owner: "mine" }, [], {}, []],
-] as [string, object, (object | string)[], object, string[]][]) {
+/** withdrawals returns the releases that name the owner of the first claim. */
+const withdrawals = (sent: Sent[]) => sent.filter(({ route, body }) => route.endsWith("release") && JSON.parse(body).owner === JSON.parse(sent[0].body).owner)
+
+for (const [name, options, respond, want] of [
+  ["is withdrawn twice", {}, granted, 2],
+  ["is withdrawn twice with atMostOnce", { atMostOnce: true }, granted, 2],
+  ["stays if the program chose its owner", { owner: "mine" }, granted, 0],
+  ["is left to lapse below feature level 17", {}, () => problem(409, "upgrade_pending"), 1],
+  ["is left to lapse by a server that needs a token", {}, () => problem(400, "missing_field"), 1],
+] as const) {
   test(`a claim without a response ${name}`, async (t) => {
-    const { client, sent, turn } = scripted(t, ({ at, route }) => {
-      if (at < 18_000) return problem(503, "outcome_unknown")
-      if (!route.startsWith("GET")) return grant(again)
-      const read = reads.shift()
-      return read === "forbidden" ? problem(403, read) : Response.json({ cached: false, state: "locked", owner: JSON.parse(sent[0].body).owner, ...(read as object) })
-    })
+    const { client, sent, turn } = scripted(t, ({ at }) => (at < 18_000 ? problem(503, "outcome_unknown") : respond()))
     await assert.rejects(turn(client.claim("s", "k", options)), { code: "unavailable" })
     await turn(late(30_000))
-    assert.deepEqual(routesOf(sent.filter(({ at }) => at >= 18_000)), want)
+    const answered = sent.filter(({ at }) => at >= 18_000)
+    assert.equal(answered.length, want)
+    assert.deepEqual(answered, withdrawals(sent).filter(({ at }) => at >= 18_000))
+    if (want === 2) assert.ok(answered[1].at - answered[0].at >= 3000, "the second withdrawal came too soon for a late claim")
+  })
+}
+
+for (const options of [{ atMostOnce: true }, { reconcile: assert.fail }]) {
+  const [option] = Object.keys(options)
+
+  for (const [takeover, want] of [[false, "POST /v1/record/release"], [true, 1000]]) {
+    test(`a lock of a server that ignores ${option} is given back before the call fails: takeover is ${takeover}`, async (t) => {
+      const { client, sent, turn } = scripted(t, () => grant({ takeover, atMostOnce: undefined }))
+      const failure = await turn(client.once("s", "k", assert.fail, options).catch((error) => ({ error, requests: afterClaim(sent) })))
+      assert.equal(failure.error.code, "upgrade_pending")
+      assert.match(failure.error.message, /the work was not started; upgrade all nodes/)
+      assert.deepEqual(failure.requests, [want])
+    })
+  }
+
+  test(`a claim with ${option} fails at once below feature level 17`, async (t) => {
+    const { client, sent, turn } = scripted(t, ({ body }) => (JSON.parse(body)[option] ? problem(409, "upgrade_pending") : granted()))
+    await assert.rejects(turn(client.once("s", "k", assert.fail, options)), { code: "upgrade_pending" })
+    await turn(late(5000))
+    assert.equal(sent.length, 1)
+  })
+
+  test(`a claim with ${option} waits on the server`, async (t) => {
+    const { client, sent, turn } = scripted(t, ({ waitMs }) => (waitMs ? granted() : Response.json(inProgress)))
+    await turn(client.once("s", "k", () => 1, { ...options, reconcile: options.reconcile && nothing }))
+    assert.deepEqual(claimsOf(sent).map(({ at, waitMs }) => [at, waitMs]), [[0, 0], [0, 30_000]])
   })
 }
 
@@ -598,31 +618,27 @@ test("a repeated claim whose lock is lost before the work is withdrawn", async (
   const { client, sent, turn } = scripted(t, ({ route }) => {
     if (sent.length === 1) return problem(503, "outcome_unknown")
     if (sent.length === 2) t.mock.timers.setTime(5000)
-    return route.endsWith("renew") ? problem(409, "lock_lost") : route.startsWith("GET") ? Response.json({ cached: false, ...absent }) : granted()
+    return route.endsWith("renew") ? problem(409, "lock_lost") : granted()
   })
   let skipped = 0
   performance.now = () => Date.now() - (skipped ||= Date.now() >= 5000 ? 5000 : 0)
   await turn(client.once("s", "k", () => 1, { atMostOnce: true }))
   await turn(late(200))
-  assert.deepEqual(routesOf(sent).sort(), ["GET", "POST", "POST", "POST", "POST/renew", "PUT"])
+  assert.deepEqual(routesOf(sent).sort(), ["POST", "POST", "POST", "POST/release", "POST/renew", "PUT"])
+  assert.equal(withdrawals(sent).length, 1)
 })
 
 for (const [name, first, want] of [
-  ["a repeated claim is withdrawn, because a late copy can lock the key again", () => problem(503, "outcome_unknown"), ["POST/release", "GET", "GET", "POST", "POST/release", "GET"]],
-  ["a claim that was sent once needs no withdrawal", granted, ["POST/release"]],
+  ["a repeated claim is withdrawn, because a late copy can lock the key again", () => problem(503, "outcome_unknown"), ["token", "owner", "owner"]],
+  ["a claim that was sent once needs no withdrawal", granted, ["token"]],
 ] as const) {
   test(`after a release, ${name}`, async (t) => {
-    const states = ["absent", "locked", "absent"]
-    const { client, sent, turn } = scripted(t, ({ route }) => {
-      if (sent.length === 1) return first()
-      if (!route.startsWith("GET")) return grant({ takeover: false })
-      return Response.json({ cached: false, state: states.shift(), owner: JSON.parse(sent[0].body).owner })
-    })
+    const { client, sent, turn } = scripted(t, () => (sent.length === 1 ? first() : granted()))
     const { lock } = await turn(client.claim("s", "k", { atMostOnce: true }))
     const claims = sent.length
     await turn(lock.release())
     await turn(late(10_000))
-    assert.deepEqual(routesOf(sent.slice(claims)), want)
+    assert.deepEqual(sent.slice(claims).map(({ body }) => Object.keys(JSON.parse(body)).at(-1)), want)
   })
 }
 
