@@ -32,6 +32,7 @@ func New(t testing.TB) (*client.Client, *Clock) {
 		holders:  map[uint64]string{},
 		skipping: map[string]bool{},
 	}
+	s.turn.L = &s.mu
 	s.logf = t.Logf
 	t.Cleanup(s.stopLogging)
 	if _, err := s.apply(fsm.RaiseFeatureLevel{Level: fsm.FeatureLevel, Version: "clienttest"}); err != nil {
