@@ -142,7 +142,8 @@ func (call *Call) claimAndHold(ctx context.Context, c *client.Client, owners, co
 	case errors.Is(err, client.ErrUnavailable):
 		return exitTryAgain, fmt.Errorf("the command was not run: %w", err)
 	case errors.Is(err, client.ErrOutcomeUnknown):
-		return 0, fmt.Errorf("the command was not run: %w with: %s", err, call.Remedy)
+		return 0, fmt.Errorf("the command was not run: %w: an earlier caller started the work but saved no result; find out "+
+			"what happened, then complete or delete the record with: %s", client.ErrOutcomeUnknown, call.Remedy)
 	case err != nil:
 		return 0, fmt.Errorf("the command was not run: %w", err)
 	case claim.Record != nil:
