@@ -17,6 +17,13 @@ var (
 	unescape = strings.NewReplacer(`\"`, `"`, `\\`, `\`)
 )
 
+// meaningless matches what Go's package fmt makes of nil, and what a gateway in JavaScript makes of a missing value or of
+// objects.
+var meaningless = regexp.MustCompile(`^(<nil>|%!\w\(<nil>\)|undefined|null|NaN|\[object [\w ]+\](,\[object [\w ]+\])*)$`)
+
+// isMeaningless reports whether a principal or a fingerprint stems from a mistake that gives every request the same text.
+func isMeaningless(text string) bool { return meaningless.MatchString(text) }
+
 // parseKey reads the header Idempotency-Key. Its value is either a quoted string as in RFC 9651, or the key without quotes.
 func parseKey(lines []string) (string, error) {
 	if len(lines) != 1 {

@@ -41,8 +41,7 @@ func interruptAfter(customer, handler context.Context, grace time.Duration, inte
 // little now and then could block the handler for ever.
 type timedWriter struct {
 	http.ResponseWriter
-	left   time.Duration // how much longer the writes may wait
-	failed func()        // called when the customer has left, or was disconnected
+	left time.Duration // how much longer the writes may wait
 }
 
 func (t *timedWriter) Write(b []byte) (n int, err error) {
@@ -78,9 +77,6 @@ func (t *timedWriter) limit(write func() error) error {
 		<-cut
 	}
 	t.left -= time.Since(began)
-	if err != nil && !isMisuse(err) {
-		t.failed()
-	}
 	return err
 }
 
