@@ -2,7 +2,9 @@
 import assert from "node:assert/strict"
 import { once } from "node:events"
 import { beforeEach, test } from "node:test"
-import { Module, UnauthorizedException, type CanActivate, type ExceptionFilter, type NestInterceptor } from "@nestjs/common"
+import { setImmediate } from "node:timers/promises"
+import type { Response } from "express"
+import { Controller, Module, Post, Res, UseInterceptors, UnauthorizedException, type CanActivate, type ExceptionFilter, type NestInterceptor } from "@nestjs/common"
 import { NestFactory } from "@nestjs/core"
 import { finalize, map } from "rxjs"
 import { ShipmentsController } from "./copied/readme-nestjs.js"
@@ -21,7 +23,20 @@ const authenticate: CanActivate = {
   },
 }
 
-@Module({ controllers: [ShipmentsController] })
+const [idempotent] = Reflect.getMetadata("__interceptors__", ShipmentsController.prototype.create)
+let refusals = 0
+
+@Controller("refusals")
+class RefusalsController {
+  @Post()
+  @UseInterceptors(idempotent)
+  async create(@Res() response: Response) {
+    await setImmediate()
+    response.status(429).json(++refusals)
+  }
+}
+
+@Module({ controllers: [ShipmentsController, RefusalsController] })
 class Shop {}
 
 const app = await NestFactory.create(Shop, { logger: false })
@@ -92,12 +107,19 @@ test("an exception keeps the key locked", async (t) => {
   assert.equal(book.mock.callCount(), 1)
 })
 
-test("an error with the status 429 releases the key", async (t) => {
+test("an error with the status 429 keeps the key locked", async (t) => {
   const key = newKey()
   const book = t.mock.method(carrier, "book", () => Promise.reject(Object.assign(new Error("slow down"), { statusCode: 429 })))
   assert.equal((await ship("ann", key)).status, 429)
   book.mock.restore()
-  assert.equal((await ship("ann", key)).status, 201)
+  assert.equal((await ship("ann", key)).status, 409)
+})
+
+test("a 429 that the handler sends releases the key", async () => {
+  const init = { method: "POST", headers: { "idempotency-key": newKey(), "content-type": "application/json", "x-user": "ann" }, body: "{}" }
+  const refuse = async () => (await fetch(new URL("/refusals", url), init)).json()
+  assert.equal(await refuse(), 1)
+  assert.equal(await refuse(), 2)
 })
 
 /** startWrappedShop starts an app with an outer interceptor and an exception filter. Neither checks whether a response was already sent. */

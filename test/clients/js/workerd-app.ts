@@ -9,7 +9,7 @@ import { app } from "./copied/readme-hono.js"
 import { respond } from "./copied/readme-workers.js"
 import { carrier, syllecta, userOf } from "./shop.js"
 
-const options = { scope: "shipments", principal: userOf }
+const options = { scope: "shipments", principal: userOf, leaseMs: 5000 }
 const protect = forHono(syllecta, options)
 const book = async (c: Context) => carrier.book(await c.req.json())
 

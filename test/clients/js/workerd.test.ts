@@ -105,13 +105,13 @@ describe("in workerd", { concurrency: true }, () => {
     })
   }
 
-  test("a stream that outlasts its caller is saved without its body", async () => {
+  test("a stream that outlasts its caller blocks the key", async () => {
     const order = newOrder()
     await leave("/during-stream", order)
 
-    const retry = await checkReplay("/during-stream", order)
+    await until(async () => (await (await send("/during-stream", order)).json()).code === "outcome_unknown")
 
-    assert.equal(retry.headers.get("idempotent-body-omitted"), "true")
+    assert.deepEqual(order.effects, ["book"])
   })
 
   test("a caller who stays gets a stream while it grows", async () => {
