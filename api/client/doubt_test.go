@@ -2,93 +2,34 @@ package client_test
 
 import (
 	"context"
-	"database/sql"
-	"database/sql/driver"
 	"errors"
-	"fmt"
 	"io"
-	"net/http"
-	"net/http/httptest"
-	"net/url"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 var errDeclined = errors.New("declined")
 
-// wrapper hides the message of its cause.
-type wrapper struct{ cause error }
+// cycle is an error that wraps itself.
+type cycle struct{}
 
-func (*wrapper) Error() string  { return "the payment failed" }
-func (w *wrapper) Cause() error { return w.cause }
+func (*cycle) Error() string   { return "the payment failed" }
+func (c *cycle) Unwrap() error { return c }
 
-// The errors of SDKs carry the bank's response in these ways.
-type (
-	responseError struct {
-		error
-		Response *http.Response
-	}
-	stripeError struct {
-		error
-		HTTPStatusCode int
-	}
-	awsError struct{ stripeError }
-	// statusError may be the program's own.
-	statusError struct {
-		error
-		StatusCode int
-	}
-)
-
-func (e awsError) HTTPStatusCode() int { return e.stripeError.HTTPStatusCode }
-
-func TestFailuresThatKeepTheKey(t *testing.T) {
+func TestACycleOfErrorsKeepsTheKey(t *testing.T) {
 	t.Parallel()
-	bank := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/half" {
-			w.(http.Flusher).Flush()
-		}
-		panic(http.ErrAbortHandler)
-	}))
-	defer bank.Close()
-	_, dropped := http.Post(bank.URL, "", nil)
-	resp, err := http.Post(bank.URL+"/half", "", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	_, halfRead := io.ReadAll(resp.Body)
-	_, badURL := url.Parse(bank.URL + "/%zz")
-	cycle := new(wrapper)
-	cycle.cause = cycle
-
-	for want, failures := range map[string][]error{
-		"locked": {
-			dropped, halfRead, &wrapper{io.EOF}, fmt.Errorf("charge: %v", dropped), errors.Join(errDeclined, &wrapper{dropped}), &wrapper{syscall.ECONNRESET},
-			&wrapper{context.Canceled}, io.ErrClosedPipe, driver.ErrBadConn, sql.ErrConnDone, client.ErrOutcomeUnknown, cycle,
-			errors.New("rpc error: code = Unavailable desc = gone"),
-			&wrapper{&responseError{errDeclined, &http.Response{StatusCode: 500}}}, &stripeError{errDeclined, 408},
-			awsError{stripeError{errDeclined, 503}}, statusError{errDeclined, 504},
-		},
-		"absent": {
-			errDeclined, &wrapper{errDeclined}, badURL, sql.ErrNoRows, errors.New("the timeout of the connection must be positive"),
-			&responseError{errDeclined, nil}, &stripeError{errDeclined, 402}, statusError{errDeclined, 500},
-		},
-	} {
-		for _, failure := range failures {
-			c, _ := clienttest.New(t)
-			_, err := client.Once(t.Context(), c, "s", "k", returning(0, failure), client.AtMostOnce())
-			if found, _ := c.Record(t.Context(), types.RecordQuery{Scope: "s", Key: "k"}); err != failure || found.State != want {
-				t.Errorf("Once = %v, and the record is %s; want %v and %s", err, found.State, failure, want)
-			}
-		}
-	}
+	c, _ := clienttest.New(t)
+	failure := new(cycle)
+	_, err := client.Once(t.Context(), c, "s", "k", returning(0, failure), client.AtMostOnce())
+	assert.Equal(t, "error of Once", err, error(failure))
+	found := assert.MustGet(c.Record(t.Context(), types.RecordQuery{Scope: "s", Key: "k"}))
+	assert.Equal(t, "state", found.State, "locked")
 }
 
 // TestReconcile has one caller after the other. Each finds what the one before has left.
@@ -106,13 +47,13 @@ func TestReconcile(t *testing.T) {
 		"no doubt": {{false, "found", nil, "work: charged", nil, 0}},
 		"charged before the connection broke": {
 			{false, "nothing", io.EOF, "work: ", io.EOF, 60_000},
-			{false, "down", nil, "reconcile: ", errDeclined, 1_000},
+			{false, "down", nil, "reconcile: ", errDeclined, 60_000},
 			{false, "found", nil, "reconcile: found", nil, 0},
 			{false, "found", nil, ": found", nil, 0},
 		},
 		"nothing happened": {
-			{false, "nothing", errDeclined, "work: ", errDeclined, 1_000},
-			{false, "nothing", errDeclined, "reconcile work: ", errDeclined, 1_000},
+			{false, "nothing", errDeclined, "work: ", errDeclined, 60_000},
+			{false, "nothing", errDeclined, "reconcile work: ", errDeclined, 60_000},
 			{false, "nothing", nil, "reconcile work: charged", nil, 0},
 		},
 		"final": {
@@ -123,9 +64,15 @@ func TestReconcile(t *testing.T) {
 			{false, "nothing", io.EOF, "work: ", io.EOF, 60_000},
 			{false, "slow", nil, "reconcile: ", client.ErrInProgress, 60_000},
 		},
+		"a caller without reconcile": {
+			{false, "nothing", io.EOF, "work: ", io.EOF, 60_000},
+			{true, "", nil, ": ", client.ErrOutcomeUnknown, 0},
+			{false, "", nil, ": ", client.ErrOutcomeUnknown, 0},
+			{false, "found", nil, "reconcile: found", nil, 0},
+		},
 		"from at most once": {
 			{true, "", io.EOF, "work: ", io.EOF, 60_000},
-			{true, "down", nil, "reconcile: ", errDeclined, 1_000},
+			{true, "down", nil, "reconcile: ", errDeclined, 60_000},
 			{true, "", nil, ": ", client.ErrOutcomeUnknown, 0},
 			{true, "found", nil, "reconcile: found", nil, 0},
 			{true, "", nil, ": found", nil, 0},
@@ -143,7 +90,7 @@ func TestReconcile(t *testing.T) {
 					calls = append(calls, "reconcile")
 					if step.bank == "slow" {
 						clock.Advance(time.Hour)
-						c.Claim(t.Context(), "s", "k")
+						c.Claim(t.Context(), "s", "k", finds("", nil))
 					}
 					return "found", step.bank == "found", map[string]error{"down": errDeclined, "refused": client.Final(errDeclined)}[step.bank]
 				}))
@@ -176,7 +123,7 @@ func TestClaimWithReconcileTakesOverFromAtMostOnce(t *testing.T) {
 	c.Claim(t.Context(), "s", "k", client.AtMostOnce())
 	clock.Advance(time.Hour)
 	reconcile := client.Reconcile(func(context.Context, *client.Lock) (int, bool, error) { panic("Claim has called it") })
-	if claim, err := c.Claim(t.Context(), "s", "k", client.AtMostOnce(), reconcile); claim.Lock == nil || !claim.Lock.Takeover() {
+	if claim, err := c.Claim(t.Context(), "s", "k", reconcile); claim.Lock == nil || !claim.Lock.Takeover() {
 		t.Errorf("Claim = %+v, %v; want a lock with a takeover", claim, err)
 	}
 }

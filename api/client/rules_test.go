@@ -179,7 +179,7 @@ func TestReconcileLearnsOfTheEarlierAttempt(t *testing.T) {
 			var newAttempt bool
 			g.fault = func(_, body string, _ func()) (int, string) {
 				newAttempt = newAttempt || strings.Contains(body, "newAttempt")
-				return 200, `{"locked":true,"token":"0f","leaseMs":60000,"takeover":true` + field + "}"
+				return 200, `{"locked":true,"token":"0f","leaseMs":60000,"atMostOnce":true,"takeover":true` + field + "}"
 			}
 			client.Once(g.Context(), g.c, "s", "k", returning("", nil), client.Reconcile(func(_ context.Context, l *client.Lock) (string, bool, error) {
 				got = l.EarlierAttemptAt()
@@ -252,16 +252,23 @@ func TestLateSave(t *testing.T) {
 
 func TestFailedReleaseGoesOn(t *testing.T) {
 	t.Parallel()
-	for want, owner := range map[string]client.ClaimOption{"absent": client.OwnerPrefix("a"), "locked": client.Owner("may claim again")} {
-		behindGateway(t, want, func(g *gateway) {
+	for name, c := range map[string]struct {
+		options []client.ClaimOption
+		want    string
+	}{
+		"a prefix":                       {[]client.ClaimOption{client.OwnerPrefix("a")}, "absent"},
+		"the user's owner":               {[]client.ClaimOption{client.Owner("may claim again")}, "locked"},
+		"the user's owner, at most once": {[]client.ClaimOption{client.Owner("a"), client.AtMostOnce(), declinesAreSafe()}, "absent"},
+	} {
+		behindGateway(t, name, func(g *gateway) {
 			g.fault = func(route, _ string, _ func()) (int, string) {
 				if route == releaseRoute && g.within(30*time.Second) {
 					return 500, ""
 				}
 				return 0, ""
 			}
-			client.Once(g.Context(), g.c, "s", "k", returning(0, errDeclined), client.AtMostOnce(), owner)
-			g.flushesTo(want)
+			client.Once(g.Context(), g.c, "s", "k", returning(0, errDeclinedCard), c.options...)
+			g.flushesTo(c.want)
 		})
 	}
 }
@@ -299,10 +306,10 @@ func TestWithdrawal(t *testing.T) {
 		"live":                     {want: "absent"},
 		"lapsed":                   {options: []client.ClaimOption{short}, want: "absent"},
 		"at most once":             {options: []client.ClaimOption{short, client.AtMostOnce()}, want: "absent"},
-		"write-only":               {writeOnly: true, want: "locked"}, // and lapses by itself
+		"write-only":               {writeOnly: true, want: "absent"},
 		"write-only, for ever":     {options: []client.ClaimOption{client.Lease(0)}, writeOnly: true, want: "absent"},
 		"write-only, at most once": {options: []client.ClaimOption{short, client.AtMostOnce()}, writeOnly: true, want: "absent"},
-		"write-only, lapsed":       {options: []client.ClaimOption{short}, writeOnly: true, want: "lapsed"},
+		"write-only, lapsed":       {options: []client.ClaimOption{short}, writeOnly: true, want: "absent"},
 		"another's doubt":          {doubt: true, want: "lapsed"},
 		"another's doubt, lapsed":  {options: []client.ClaimOption{short}, doubt: true, want: "lapsed"},
 		"a reconciler's doubt":     {options: []client.ClaimOption{client.AtMostOnce(), finds("", nil)}, doubt: true, want: "lapsed"},
@@ -337,17 +344,15 @@ func TestWithdrawal(t *testing.T) {
 			g.flushesTo(c.want)
 		})
 	}
-	for name, c := range map[string]struct{ readsPass, writeOnly bool }{"all": {}, "all, write-only": {writeOnly: true}, "claims": {readsPass: true}} {
+	for name, protection := range protections {
 		behindGateway(t, "responses are lost for many leases: "+name, func(g *gateway) {
-			g.fault = func(route, _ string, forward func()) (int, string) {
-				if forward(); g.within(18*time.Second) && (route != readRoute || !c.readsPass) {
+			g.fault = func(_, _ string, forward func()) (int, string) {
+				if forward(); g.within(18 * time.Second) {
 					return 504, ""
-				} else if route == readRoute && c.writeOnly {
-					return 403, forbidden
 				}
 				return 0, ""
 			}
-			client.Once(g.Context(), g.c, "s", "k", neverRuns[string], client.Lease(2*time.Second), client.AtMostOnce())
+			client.Once(g.Context(), g.c, "s", "k", neverRuns[string], client.Lease(2*time.Second), protection)
 			g.flushesTo("absent")
 		})
 	}
@@ -384,7 +389,7 @@ func TestWithdrawal(t *testing.T) {
 			})
 			return 0, ""
 		}
-		g.c.Claim(g.Context(), "s", "k", client.AtMostOnce(), client.Lease(time.Second))
+		g.c.Claim(g.Context(), "s", "k", finds("", nil), client.Lease(time.Second))
 		g.flushesTo("absent")
 	})
 	behindGateway(t, "the caller gives back a lock that a repetition has taken over", func(g *gateway) {
@@ -395,7 +400,7 @@ func TestWithdrawal(t *testing.T) {
 			}
 			return 0, ""
 		}
-		claim, _ := g.c.Claim(g.Context(), "s", "k", client.AtMostOnce(), client.Lease(time.Second))
+		claim, _ := g.c.Claim(g.Context(), "s", "k", finds("", nil), client.Lease(time.Second))
 		for range 3 {
 			time.Sleep(time.Second)
 			again()
@@ -463,7 +468,7 @@ func TestGiveBackEndsNoLaterGrant(t *testing.T) {
 
 func TestWithdrawalEnds(t *testing.T) {
 	t.Parallel()
-	behindGateway(t, "a lock that outlives each release", func(g *gateway) {
+	behindGateway(t, "a release that is forbidden", func(g *gateway) {
 		releases := 0
 		g.fault = func(route, _ string, forward func()) (int, string) {
 			switch {
@@ -477,8 +482,8 @@ func TestWithdrawalEnds(t *testing.T) {
 			return 0, ""
 		}
 		_, _ = g.c.Claim(g.Context(), "s", "k", client.Lease(time.Hour))
-		if g.flushesTo("locked"); releases != 5 {
-			g.Errorf("got %d releases, want 5", releases)
+		if g.flushesTo("locked"); releases != 1 {
+			g.Errorf("got %d releases, want 1", releases)
 		}
 	})
 }
@@ -520,8 +525,8 @@ func TestAnotherRequestWithReconcile(t *testing.T) {
 				if got != c.want || !errors.Is(err, c.wantErr) {
 					g.Errorf("Once = %q, %v; want %q, %v", got, err, c.want, c.wantErr)
 				}
-				if state := found.State + " " + found.Fingerprint; !strings.HasPrefix(state, c.wantState) {
-					g.Errorf("state and fingerprint = %q, want the prefix %q", state, c.wantState)
+				if state := found.State + " " + found.Fingerprint; state != c.wantState {
+					g.Errorf("state and fingerprint = %q, want %q", state, c.wantState)
 				}
 				if g.within(time.Second / 2) {
 					g.Errorf("Once took %s, want at least %s", time.Since(g.began), time.Second/2)

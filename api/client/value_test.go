@@ -16,6 +16,7 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func returning[T any](value T, err error) func(context.Context, *client.Lock) (T, error) {
@@ -167,6 +168,63 @@ func TestSilentLossIsNamed(t *testing.T) {
 		if got := warnings.String(); !strings.Contains(got, c.want) || strings.Count(got, "\n") != min(len(c.want), 1) {
 			t.Errorf("%T: got %q, want %q once", c.value, got, c.want)
 		}
+	}
+}
+
+// rejects reports whether Once rejects the type of a value, before it claims the key.
+func rejects[T any](t *testing.T, value T) bool {
+	c, _ := clienttest.New(t)
+	_, err := client.Once(t.Context(), c, "s", "k", returning(value, nil))
+	found := assert.MustGet(c.Record(t.Context(), types.RecordQuery{Scope: "s", Key: "k"}))
+	return err != nil && strings.Contains(err.Error(), "export a field") && found.State == "absent"
+}
+
+func TestResultWithoutAFieldForJSONIsRejected(t *testing.T) {
+	logged(t)
+	type base struct{ ID string }
+	type list struct {
+		*list
+		value int
+	}
+	type skipped struct {
+		Cents int `json:"-"`
+	}
+	type dash struct {
+		Cents int `json:"-,"`
+	}
+	type partly struct {
+		ID    string
+		cents int
+	}
+	// The next two have the fields that generators give to an empty protobuf message, and to an empty output of an SDK.
+	type emptyMessage struct {
+		unknownFields []byte
+		sizeCache     int32
+	}
+	type emptyOutput struct{ _ struct{} }
+
+	for name, got := range map[string]bool{
+		"private fields":            rejects(t, money{5}),
+		"a pointer":                 rejects(t, &money{5}),
+		"embedded private fields":   rejects(t, struct{ *money }{&money{5}}),
+		"a type that embeds itself": rejects(t, list{list: nil, value: 5}),
+		"skipped fields":            rejects(t, skipped{5}),
+	} {
+		assert.Equal(t, "rejection of "+name, got, true)
+	}
+	for name, got := range map[string]bool{
+		"struct{}":               rejects(t, struct{}{}),
+		"time.Time":              rejects(t, time.Now()),
+		"big.Int":                rejects(t, *big.NewInt(5)),
+		"*big.Int":               rejects(t, big.NewInt(5)),
+		"an embedded marshaler":  rejects(t, struct{ time.Time }{time.Now()}),
+		"embedded public fields": rejects(t, struct{ base }{base{"1"}}),
+		"a field named -":        rejects(t, dash{5}),
+		"one public field":       rejects(t, partly{"1", 5}),
+		"an empty message":       rejects(t, &emptyMessage{unknownFields: nil, sizeCache: 0}),
+		"an empty output":        rejects(t, &emptyOutput{}),
+	} {
+		assert.Equal(t, "rejection of "+name, got, false)
 	}
 }
 

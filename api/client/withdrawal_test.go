@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -50,11 +51,11 @@ func TestDelayedClaimIsWithdrawnAfterARelease(t *testing.T) {
 	}
 }
 
-// With AtMostOnce, another caller's lock causes a fingerprint mismatch. That response says nothing about the claim's other copy.
+// A fingerprint mismatch says nothing about the claim's other copy.
 func TestDelayedClaimIsWithdrawnAfterAMismatch(t *testing.T) {
 	t.Parallel()
 	behindGateway(t, "at most once", func(g *gateway) {
-		holder := assert.MustGet(g.direct.Claim(g.Context(), "s", "k", client.AtMostOnce()))
+		holder := assert.MustGet(g.direct.Claim(g.Context(), "s", "k", client.Fingerprint("theirs")))
 		var delayed func()
 		g.fault = func(route, _ string, forward func()) (int, string) {
 			if route == claimRoute && delayed == nil {
@@ -63,8 +64,8 @@ func TestDelayedClaimIsWithdrawnAfterAMismatch(t *testing.T) {
 			}
 			return 0, ""
 		}
-		claim := assert.MustGet(g.c.Claim(g.Context(), "s", "k", client.AtMostOnce(), client.Wait(0)))
-		assert.MustEqual(g, "the second caller's lock", claim.Lock, nil)
+		_, err := g.c.Claim(g.Context(), "s", "k", client.AtMostOnce(), client.Fingerprint("ours"))
+		assert.ErrorIs(g, "Claim", err, client.ErrFingerprintMismatch)
 
 		time.Sleep(time.Second)
 		assert.Must(g, holder.Lock.Release(g.Context()))
@@ -184,10 +185,10 @@ func TestAbandonedClaimIsWithdrawnOnce(t *testing.T) {
 				g.c = assert.MustGet(client.New(client.WithServers("http://gateway.invalid"), client.WithAPIKey("k"),
 					client.WithHTTPClient(&http.Client{Transport: g}), client.WithBatching()))
 			}
-			var claims, reads atomic.Int32
-			g.fault = func(route, _ string, _ func()) (int, string) {
-				if route == readRoute {
-					reads.Add(1)
+			var claims, releasesByOwner atomic.Int32
+			g.fault = func(route, body string, _ func()) (int, string) {
+				if route == releaseRoute && strings.Contains(body, `"owner":`) {
+					releasesByOwner.Add(1)
 				}
 				if route != claimRoute {
 					return 0, ""
@@ -207,7 +208,7 @@ func TestAbandonedClaimIsWithdrawnOnce(t *testing.T) {
 			assert.ErrorIs(g, "Claim", err, context.DeadlineExceeded)
 
 			g.flushesTo("absent")
-			assert.Equal(g, "reads of the record", reads.Load(), 2) // a withdrawal checks a free key twice
+			assert.Equal(g, "releases by owner", releasesByOwner.Load(), 2) // a withdrawal is repeated once
 		})
 	}
 }
@@ -318,11 +319,12 @@ func TestAbandonAfterAFailedReleaseIsNotWithdrawn(t *testing.T) {
 	})
 }
 
-// A takeover has the fingerprint of the lapsed lock, so one owner can have delayed claims with two fingerprints.
+// The takeover of another request's lock has that lock's fingerprint, so one owner can have delayed claims with two
+// fingerprints.
 func TestDelayedClaimIsWithdrawnAfterARepeatedTakeover(t *testing.T) {
 	t.Parallel()
 	behindGateway(t, "at most once", func(g *gateway) {
-		g.crash(client.AtMostOnce())
+		g.crash(client.AtMostOnce(), client.Fingerprint("theirs"))
 		time.Sleep(2 * time.Second)
 		var claims atomic.Int32
 		var delayed func()
@@ -339,11 +341,28 @@ func TestDelayedClaimIsWithdrawnAfterARepeatedTakeover(t *testing.T) {
 			}
 			return 0, ""
 		}
-		claim := assert.MustGet(g.c.Claim(g.Context(), "s", "k", client.AtMostOnce(), finds("", nil)))
-		assert.Must(g, claim.Lock.Release(g.Context()))
+		_, err := client.Once(g.Context(), g.c, "s", "k", returning("", errDeclinedCard),
+			client.Fingerprint("ours"), finds("", nil), client.ReconcileOthers(), declinesAreSafe())
+		assert.ErrorIs(g, "Once", err, errDeclinedCard)
 
 		delayed()
 		assert.MustEqual(g, "state after the delayed claim", g.record().State, "locked")
+		g.flushesTo("absent")
+	})
+}
+
+// Nobody has begun the work, so the key must not stay blocked.
+func TestClaimThatIsBlockedByItsOwnLostCopyFreesTheKey(t *testing.T) {
+	t.Parallel()
+	behindGateway(t, "at most once", func(g *gateway) {
+		g.fault = func(_, _ string, forward func()) (int, string) {
+			if forward(); g.within(2 * time.Second) {
+				return http.StatusGatewayTimeout, ""
+			}
+			return 0, ""
+		}
+		_, err := client.Once(g.Context(), g.c, "s", "k", neverRuns[int], client.AtMostOnce(), client.Lease(time.Second))
+		assert.ErrorIs(g, "Once", err, client.ErrOutcomeUnknown)
 		g.flushesTo("absent")
 	})
 }

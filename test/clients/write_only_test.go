@@ -1,7 +1,6 @@
 package clients
 
 import (
-	"encoding/json"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -93,50 +92,6 @@ func TestAtMostOnceWithAWriteOnlyKey(t *testing.T) {
 			worker.expect(t, "reconciled")
 			worker.expectValue(t, "found")
 		})
-	})
-}
-
-// TestWhenAtMostOnceClaimsWithoutAFingerprint has a server that forbids reads, and refuses each fingerprint. The key of a claim is the
-// JSON of the fields that describe the record in that problem.
-func TestWhenAtMostOnceClaimsWithoutAFingerprint(t *testing.T) {
-	t.Parallel()
-	eachLanguage(t, func(t *testing.T, l language) {
-		var probed atomic.Bool
-		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			var claim types.Claim
-			json.NewDecoder(r.Body).Decode(&claim)
-			problem := types.Problem{Status: http.StatusForbidden, Code: "forbidden", Detail: "forbidden"}
-			switch {
-			case r.URL.Path != "/v1/record":
-				problem.Status, problem.Code = http.StatusNotFound, "not_found"
-			case r.Method == http.MethodGet:
-			case claim.Fingerprint == "":
-				probed.Store(true)
-			default:
-				problem = types.Problem{Status: http.StatusUnprocessableEntity, Code: "fingerprint_mismatch", Detail: "another request"}
-				json.Unmarshal([]byte(claim.Key), &problem)
-			}
-			w.WriteHeader(problem.Status)
-			json.NewEncoder(w).Encode(problem)
-		}))
-		defer server.Close()
-		worker := tenant{apiKey: "key"}.start(t, append([]string{"env", "SYLLECTA_SERVER=" + server.URL}, l.worker...)...)
-		for _, test := range []struct {
-			fields, want string
-			probes       bool
-		}{
-			{`{}`, "forbidden", false}, // a problem that does not describe the record
-			{`{"state":"lapsed","fingerprint":"f#1"}`, "outcome_unknown", false},
-			{`{"state":"locked","fingerprint":"g#1"}`, "fingerprint_mismatch", false},
-			{`{"state":"completed","fingerprint":"g#1"}`, "fingerprint_mismatch", false},
-			{`{"state":"completed","fingerprint":"f#1"}`, "forbidden", true},
-		} {
-			worker.call(onceCall{Key: test.fields, AtMostOnce: true, Fingerprint: "f"})
-			worker.expectError(t, test.want)
-			if got := probed.Swap(false); got != test.probes {
-				t.Errorf("after %s, a claim without a fingerprint: %v, want %v", test.fields, got, test.probes)
-			}
-		}
 	})
 }
 

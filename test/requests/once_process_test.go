@@ -247,11 +247,11 @@ var onceProcessCases = map[string]func(scripter){
 	"reconcile": func(s scripter) {
 		const bank = "--reconcile=echo asked >&2; if [ -e charged ]; then cat; echo receipt; else echo none; exit 119; fi"
 		s.run("true", 125, "--reconcile must not be empty", "--reconcile= ")
-		s.run("exit 3", 3, "", "--reconcile=exit 0") // no earlier call has left a doubt
+		s.run("exit 3", 3, "", "--reconcile=exit 0", "--lease=5s") // no earlier call has left a doubt
 		for _, failure := range []string{"false", "./missing", "if", "kill -9 $$"} {
 			s.run(": >charged", 125, "the outcome of the earlier attempt is still unknown", "--reconcile="+failure)
 		}
-		s.run("", 125, "the command was not run", "./missing")
+		s.run("", 125, "./missing", "--reconcile=exit 119", "./missing")
 		if got := s.run("cat; : >charged; kill -9 $$", 137, "asked", bank, "--keep-failures", "--lease=5s"); got != "input\n" {
 			s.Errorf("output of the command after a reconciliation without a charge = %q, want %q", got, "input\n")
 		}
@@ -263,6 +263,6 @@ var onceProcessCases = map[string]func(scripter){
 	},
 	"from at most once to reconcile": func(s scripter) {
 		s.run("kill -9 $$", 137, "", "--at-most-once", "--lease=5s")
-		s.run("exit 3", 0, "paid", "--at-most-once", "--reconcile=echo paid >&2")
+		s.run("exit 3", 0, "paid", "--reconcile=echo paid >&2")
 	},
 }

@@ -102,11 +102,18 @@ var onceCases = map[string]func(scripter){
 			s.delete()
 		}
 	},
-	"a guess warns": func(s scripter) {
-		s.run("exit 28", 28, "--release-exit-codes", "--at-most-once")
-		s.await("absent")
-		s.run("exit 28", 28, "--release-exit-codes", "--reconcile=exit 119")
-		s.await("lapsed")
+	"without a list, no exit code frees a protected key": func(s scripter) {
+		for _, protection := range []string{"--at-most-once", "--reconcile=exit 119"} {
+			s.run("exit 28", 28, "", protection)
+			s.run("true", 75, "still holds the lock", protection, "--wait=3s")
+			s.delete()
+		}
+	},
+	"a crash with --reconcile blocks the other calls": func(s scripter) {
+		s.run("kill -9 $$", 137, "", "--reconcile=exit 119", "--lease=5s")
+		s.run("true", 125, "the outcome is unknown", "--at-most-once")
+		s.run("true", 125, "the outcome is unknown")
+		s.run("exit 3", 3, "", "--reconcile=exit 119")
 	},
 	"a wrong list of exit codes": func(s scripter) {
 		for _, list := range []string{"0", "256", "7-6", "x", "1-99999999999999999999"} {
@@ -137,7 +144,7 @@ var onceCases = map[string]func(scripter){
 	"machine died": func(s scripter) {
 		s.hold(shortLease, syllecta.AtMostOnce())
 		s.run("true", 125, "the outcome is unknown", "--at-most-once")
-		s.run("exit 3", 3, "")
+		s.run("true", 125, "the outcome is unknown")
 	},
 	"an operator says what happened": func(s scripter) {
 		for verb, code := range map[string]int{"complete": 0, "delete": 3} {

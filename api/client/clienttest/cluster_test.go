@@ -77,14 +77,14 @@ func TestCrash(t *testing.T) {
 	}
 }
 
-func TestARetryAfterAnErrorReconcilesAtOnce(t *testing.T) {
+func TestARetryAfterAnErrorSkipsTheLease(t *testing.T) {
 	t.Parallel()
 	withoutSleeping(t, func(t *testing.T, s *shop) {
 		for _, want := range []int{0, 1} {
 			got, err := client.Once(t.Context(), s.Client, "pay", "1", func(context.Context, *client.Lock) (int, error) {
 				s.charges++
 				return 0, errors.New("lost")
-			}, s.reconcile())
+			}, s.reconcile(), client.Lease(20*time.Second))
 			if got != want || s.charges != 1 {
 				t.Errorf("got %d, %v after %d charges, want %d", got, err, s.charges, want)
 			}

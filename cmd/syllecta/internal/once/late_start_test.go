@@ -38,7 +38,7 @@ func TestReconcileClaimsAgainIfTheSupervisorStartsLate(t *testing.T) {
 		mu.Lock()
 		defer mu.Unlock()
 		routes = append(routes, r.Method+" "+r.URL.Path)
-		fmt.Fprint(w, `{"locked":true,"token":"t","leaseMs":60000,"takeover":false}`)
+		fmt.Fprint(w, `{"locked":true,"atMostOnce":true,"token":"t","leaseMs":60000,"takeover":false}`)
 	}))
 	defer server.Close()
 

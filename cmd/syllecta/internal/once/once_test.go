@@ -203,8 +203,8 @@ func TestOnceInTrouble(t *testing.T) {
 	t.Parallel()
 	const (
 		claim, renew, release, save = "POST /v1/record", "POST /v1/record/renew", "POST /v1/record/release", "PUT /v1/record"
-		granted                     = `200 {"locked":true,"token":"t","leaseMs":60000,"takeover":false}`
-		takenOver                   = `200 {"locked":true,"token":"t","leaseMs":60000,"takeover":true,"earlierAttemptAt":"2026-01-02T03:04:05.000Z"}`
+		granted                     = `200 {"locked":true,"token":"t","leaseMs":60000,"atMostOnce":true,"takeover":false}`
+		takenOver                   = `200 {"locked":true,"token":"t","leaseMs":60000,"atMostOnce":true,"takeover":true,"earlierAttemptAt":"2026-01-02T03:04:05.000Z"}`
 		lost                        = `409 {"title":"lost","code":"lock_lost"}`
 		page                        = "200 <html>"
 	)
@@ -214,16 +214,15 @@ func TestOnceInTrouble(t *testing.T) {
 		want      []string // the requests
 		wantOut   string
 	}{
-		"a save gets no verdict": {"", map[string][]string{save: {page, page}}, []string{claim, save, save, save, save}, "ran\n"},
-		"a claim gets no verdict": {"", map[string][]string{claim: {page}, "GET /v1/record": {`403 {"title":"no","code":"forbidden"}`}},
-			[]string{claim, "GET /v1/record", claim, release, "GET /v1/record"}, ""},
+		"a save gets no verdict":  {"", map[string][]string{save: {page, page}}, []string{claim, save, save, save, save}, "ran\n"},
+		"a claim gets no verdict": {"", map[string][]string{claim: {page}}, []string{claim, release, release}, ""},
 		"a claim with --reconcile is repeated": {"exit 1", map[string][]string{claim: {"504 <html>"}},
 			[]string{claim, claim, renew + " anew", save}, "ran\n"},
 		"the lock is lost after reconcile": {`test "$SYLLECTA_EARLIER_ATTEMPT_AT" = 2026-01-02T03:04:05Z && exit 119`,
 			map[string][]string{claim: {takenOver}, renew: {lost, lost}}, []string{claim, renew + " anew", renew, claim, save}, "ran\n"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if c.wantOut == "" { // the withdrawal looks again after three seconds
+			if c.wantOut == "" { // the withdrawal is repeated after three seconds
 				testcluster.Long(t)
 			}
 			t.Parallel()
@@ -246,8 +245,7 @@ func TestOnceInTrouble(t *testing.T) {
 				fmt.Fprint(w, response[4:])
 			}))
 			defer server.Close()
-			// Without a read, only a claim with AtMostOnce is withdrawn: any other lock lapses by itself.
-			cmd := shell(t, server, Call{Reconcile: c.reconcile, AtMostOnce: c.wantOut == ""}, `exec "$once" echo ran`)
+			cmd := shell(t, server, Call{Reconcile: c.reconcile}, `exec "$once" echo ran`)
 			var stderr strings.Builder
 			cmd.Stderr = &stderr
 			printed, err := cmd.Output()
