@@ -80,8 +80,9 @@ func TestAFormWithANewBoundary(t *testing.T) {
 	t.Parallel()
 	for _, size := range []int{10, openingBytes, fingerprintBytes - 200, 2 * fingerprintBytes} {
 		c, clock := clienttest.New(t)
-		file, heir := strings.Repeat("a", size), protect(t, c, Config{}, created)
-		expect(t, protect(t, c, Config{}, func(w http.ResponseWriter, r *http.Request) {
+		config := Config{AtLeastOnce: true} // lets the heir take the lock over
+		file, heir := strings.Repeat("a", size), protect(t, c, config, created)
+		expect(t, protect(t, c, config, func(w http.ResponseWriter, r *http.Request) {
 			expect(t, heir, form(file), "409")
 			expect(t, heir, form("b"+file), "422")
 			clock.Advance(time.Hour)

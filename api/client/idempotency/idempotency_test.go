@@ -3,6 +3,7 @@ package idempotency
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"log/slog"
@@ -67,6 +68,21 @@ func expect(t *testing.T, h http.Handler, r *http.Request, want string) *http.Re
 	return w.Result()
 }
 
+// expectCode checks the status, as expect does, and the code of a problem.
+func expectCode(t *testing.T, h http.Handler, r *http.Request, status, code string) {
+	t.Helper()
+	var problem struct{ Code string }
+	assert.Must(t, json.NewDecoder(expect(t, h, r, status).Body).Decode(&problem))
+	assert.Equal(t, "the code", problem.Code, code)
+}
+
+// expectBlocked lets the lease expire, and then checks that a retry finds the key blocked.
+func expectBlocked(t *testing.T, h http.Handler, clock *clienttest.Clock, retry *http.Request) {
+	t.Helper()
+	clock.Advance(time.Hour)
+	expectCode(t, h, retry, "409", "outcome_unknown")
+}
+
 func TestNewNamesTheWrongField(t *testing.T) {
 	t.Parallel()
 	for field, config := range map[string]Config{
@@ -105,21 +121,54 @@ func TestBadRequestsLeaveTheKeyUnused(t *testing.T) {
 	expect(t, h, post("/", ""), "201 paid")
 }
 
-func TestAnUploadThatBreaksOffReleasesTheKey(t *testing.T) {
+func TestAnUploadThatBreaksOffInTheHandler(t *testing.T) {
 	t.Parallel()
-	for _, complains := range []bool{true, false} {
-		h := protect(t, fake(t), Config{}, func(w http.ResponseWriter, r *http.Request) {
-			if _, err := io.Copy(io.Discard, r.Body); err == nil {
-				created(w, r)
-			} else if complains {
-				w.WriteHeader(http.StatusBadRequest)
+	for name, tt := range map[string]struct{ complains, atLeastOnce bool }{
+		"a 400":                       {complains: true},
+		"no response":                 {},
+		"a 400, safe to repeat":       {complains: true, atLeastOnce: true},
+		"no response, safe to repeat": {atLeastOnce: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, clock := clienttest.New(t)
+			h := protect(t, c, Config{AtLeastOnce: tt.atLeastOnce}, func(w http.ResponseWriter, r *http.Request) {
+				if _, err := io.Copy(io.Discard, r.Body); err == nil {
+					created(w, r)
+				} else if tt.complains {
+					w.WriteHeader(http.StatusBadRequest)
+				}
+			})
+			head := strings.Repeat("a", fingerprintBytes+1)
+			cutOff := post("/", head)
+			cutOff.Body = io.NopCloser(io.MultiReader(cutOff.Body, iotest.ErrReader(io.ErrUnexpectedEOF)))
+			expect(t, h, cutOff, "400")
+			if tt.atLeastOnce {
+				expect(t, h, post("/", head+"rest"), "201 paid")
+			} else {
+				expectBlocked(t, h, clock, post("/", head+"rest"))
 			}
 		})
-		head := strings.Repeat("a", fingerprintBytes+1)
-		cutOff := post("/", head)
-		cutOff.Body = io.NopCloser(io.MultiReader(cutOff.Body, iotest.ErrReader(io.ErrUnexpectedEOF)))
-		expect(t, h, cutOff, "400")
-		expect(t, h, post("/", head+"rest"), "201 paid")
+	}
+}
+
+func TestAMeaninglessPrincipalOrFingerprintIsAnError(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]string{
+		"<nil>": "500", "%!s(<nil>)": "500", "undefined": "500", "null": "500", "[object Object]": "500",
+		"nil": "201 paid", "undefined-7": "201 paid",
+	} {
+		for option, config := range map[string]Config{
+			"Principal":   {Principal: func(*http.Request) string { return text }},
+			"Fingerprint": {Principal: alice, Fingerprint: func(*http.Request, []byte) string { return text }},
+		} {
+			t.Run(option+" "+text, func(t *testing.T) {
+				config.Scope = "payments"
+				config.FailOpen = true
+				config.Logger = slog.New(slog.DiscardHandler)
+				wrap := assert.MustGet(New(fake(t), config))
+				expect(t, wrap(http.HandlerFunc(created)), post("/", ""), want)
+			})
+		}
 	}
 }
 
@@ -163,20 +212,21 @@ func TestADisconnectEndsOnlyAStream(t *testing.T) {
 	t.Parallel()
 	gone, disconnect := context.WithCancel(t.Context())
 	disconnect()
-	h := protect(t, fake(t), Config{}, func(w http.ResponseWriter, r *http.Request) {
+	c, clock := clienttest.New(t)
+	h := protect(t, c, Config{}, func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, r.Context().Err())
 		w.(http.Flusher).Flush()
 		<-r.Context().Done()
 	})
 	expect(t, h, post("/", "").WithContext(gone), "200 <nil>")
-	expect(t, h, post("/", ""), "200 replayed")
+	expectBlocked(t, h, clock, post("/", ""))
 }
 
 func TestAHandlerThatGivesUpIsNoSuccess(t *testing.T) {
 	t.Parallel()
 	c, clock := clienttest.New(t)
-	heir := protect(t, c, Config{}, created)
-	h := protect(t, c, Config{Lease: time.Second}, func(_ http.ResponseWriter, r *http.Request) {
+	heir := protect(t, c, Config{AtLeastOnce: true}, created)
+	h := protect(t, c, Config{Lease: time.Second, AtLeastOnce: true}, func(_ http.ResponseWriter, r *http.Request) {
 		for r.Context().Err() == nil { // a renewal may come between the two steps
 			clock.Advance(2 * time.Second)
 			heir.ServeHTTP(httptest.NewRecorder(), post("/", ""))
@@ -190,9 +240,10 @@ func TestALateResponseIsSentAndLogged(t *testing.T) {
 	t.Parallel()
 	c, clock := clienttest.New(t)
 	var log strings.Builder
-	h := protect(t, c, Config{Lease: time.Hour, Logger: slog.New(slog.NewTextHandler(&log, nil))}, func(w http.ResponseWriter, _ *http.Request) {
+	config := Config{Lease: time.Hour, AtLeastOnce: true, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	h := protect(t, c, config, func(w http.ResponseWriter, _ *http.Request) {
 		clock.Advance(2 * time.Hour)
-		expect(t, protect(t, c, Config{}, created), post("/", ""), "201 paid")
+		expect(t, protect(t, c, Config{AtLeastOnce: true}, created), post("/", ""), "201 paid")
 		io.WriteString(w, "late")
 	})
 	expect(t, h, post("/", ""), "200 late")
@@ -205,7 +256,7 @@ func TestALateResponseIsSentAndLogged(t *testing.T) {
 func TestAnOperatorCompletesAfterAPanic(t *testing.T) {
 	t.Parallel()
 	c, clock := clienttest.New(t)
-	h := protect(t, c, Config{AtMostOnce: true, FailOpen: true}, func(http.ResponseWriter, *http.Request) { panic("broken") })
+	h := protect(t, c, Config{FailOpen: true}, func(http.ResponseWriter, *http.Request) { panic("broken") })
 	func() {
 		defer func() { recover() }()
 		expect(t, h, post("/", ""), "a panic")
@@ -224,22 +275,26 @@ func TestAnOperatorCompletesAfterAPanic(t *testing.T) {
 
 func TestOverAConnection(t *testing.T) {
 	t.Parallel()
-	for replayed, handler := range map[string]http.HandlerFunc{
+	for retry, handler := range map[string]http.HandlerFunc{
 		"201 replayed paid": func(w http.ResponseWriter, r *http.Request) {
 			w.WriteHeader(http.StatusEarlyHints)
 			if http.NewResponseController(w).SetWriteDeadline(time.Time{}) == nil {
 				created(w, r)
 			}
 		},
-		"200 replayed": func(w http.ResponseWriter, _ *http.Request) {
+		"409": func(w http.ResponseWriter, _ *http.Request) {
 			if conn, _, err := w.(http.Hijacker).Hijack(); err == nil {
 				io.WriteString(conn, "HTTP/1.0 201 Created\r\n\r\n")
 				conn.Close()
 			}
 		},
 	} {
-		h := protect(t, fake(t), Config{Wait: time.Minute}, handler)
-		server := httptest.NewServer(h)
+		h := protect(t, fake(t), Config{}, handler)
+		ended := make(chan struct{})
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			defer close(ended)
+			h.ServeHTTP(w, r)
+		}))
 		defer server.Close()
 		r := post(server.URL, "")
 		r.RequestURI = ""
@@ -248,7 +303,8 @@ func TestOverAConnection(t *testing.T) {
 			t.Fatalf("response = %v, %v; want status 201", resp, err)
 		}
 		resp.Body.Close()
-		expect(t, h, post("/", ""), replayed)
+		<-ended
+		expect(t, h, post("/", ""), retry)
 	}
 }
 
@@ -262,6 +318,7 @@ func TestFailOpenIsOnlyForOutages(t *testing.T) {
 		{503, "outcome_unknown", "201 paid"},
 		{429, "usage_limit_exceeded", "201 paid"},
 		{507, "storage_full", "201 paid"},
+		{409, "upgrade_pending", "201 paid"},
 		{401, "invalid_api_key", "503"},
 	} {
 		t.Run(tt.code, func(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"github.com/syllecta/syllecta/api/client/clienttest"
+	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func send(h http.Handler, method string) *httptest.ResponseRecorder {
@@ -39,7 +40,7 @@ func TestTheHandlerNeverBeginsOnALostLease(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c, clock := clienttest.New(t)
 			runs := 0
-			h := protect(t, c, Config{Lease: time.Minute}, func(w http.ResponseWriter, r *http.Request) {
+			h := protect(t, c, Config{Lease: time.Minute, AtLeastOnce: true}, func(w http.ResponseWriter, r *http.Request) {
 				if runs++; r.Context().Err() == nil {
 					created(w, r)
 				}
@@ -63,10 +64,10 @@ func TestReleaseStatuses(t *testing.T) {
 	for _, c := range []struct {
 		listed []int
 		want   string
-	}{{nil, "[500 503 429]"}, {[]int{}, "[429]"}, {[]int{503}, "[503 429]"}, {[]int{502}, "[502 429]"}} {
+	}{{nil, "[429]"}, {[]int{}, "[429]"}, {[]int{503}, "[503 429]"}, {[]int{502}, "[502 429]"}} {
 		var released []int
 		for _, status := range []int{500, 502, 503, 504, 429} {
-			h := protect(t, fake(t), Config{AtMostOnce: true, ReleaseStatuses: c.listed}, func(w http.ResponseWriter, _ *http.Request) {
+			h := protect(t, fake(t), Config{ReleaseStatuses: c.listed}, func(w http.ResponseWriter, _ *http.Request) {
 				w.WriteHeader(status)
 			})
 			if send(h, "POST"); send(h, "POST").Code != http.StatusConflict {
@@ -85,7 +86,8 @@ func TestOnlyANamed408FreesTheKey(t *testing.T) {
 		config Config
 		retry  string
 	}{
-		"no list":                 {Config{}, "408"},
+		"no list":                 {Config{}, "409"},
+		"safe to repeat":          {Config{AtLeastOnce: true}, "408"},
 		"an empty list":           {Config{ReleaseStatuses: []int{}}, "409"},
 		"another status":          {Config{ReleaseStatuses: []int{503}}, "409"},
 		"named":                   {Config{ReleaseStatuses: []int{408}}, "408"},
@@ -93,7 +95,6 @@ func TestOnlyANamed408FreesTheKey(t *testing.T) {
 		"named, beside saved 5xx": {Config{ReleaseStatuses: []int{408}, KeepServerErrors: true}, "408"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c.config.AtMostOnce = true
 			h := protect(t, fake(t), c.config, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusRequestTimeout) })
 			expect(t, h, post("/", ""), "408")
 			expect(t, h, post("/", ""), c.retry)
@@ -101,27 +102,73 @@ func TestOnlyANamed408FreesTheKey(t *testing.T) {
 	}
 }
 
-func TestAGuessWarnsOnce(t *testing.T) {
+func TestAnErrorNeverReleasesTheKey(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		config           Config
-		status, warnings int
+	for name, tt := range map[string]struct {
+		config Config
+		status int
+		retry  string
 	}{
-		"a guess":         {Config{AtMostOnce: true}, 500, 1},
-		"a named status":  {Config{AtMostOnce: true, ReleaseStatuses: []int{500}}, 500, 0},
-		"a refusal":       {Config{AtMostOnce: true}, 429, 0},
-		"no at most once": {Config{}, 500, 0},
+		"401":                 {Config{}, 401, "409"},
+		"429":                 {Config{}, 429, "409"},
+		"a listed status":     {Config{ReleaseStatuses: []int{503}}, 503, "409"},
+		"402":                 {Config{}, 402, "402 replayed"},
+		"a redirect":          {Config{}, 303, "303 replayed"},
+		"429, safe to repeat": {Config{AtLeastOnce: true}, 429, "429"},
 	} {
-		var log strings.Builder
-		c.config.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		h := protect(t, fake(t), c.config, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(c.status) })
-		for range 2 {
-			expect(t, h, post("/", ""), fmt.Sprint(c.status))
-		}
-		if got := strings.Count(log.String(), "ReleaseStatuses"); got != c.warnings {
-			t.Errorf("%s: %d warnings, want %d:\n%s", name, got, c.warnings, &log)
-		}
+		t.Run(name, func(t *testing.T) {
+			h := protect(t, fake(t), tt.config, func(w http.ResponseWriter, r *http.Request) {
+				NoteError(r.Context())
+				w.WriteHeader(tt.status)
+			})
+			expect(t, h, post("/", ""), fmt.Sprint(tt.status))
+			expect(t, h, post("/", ""), tt.retry)
+		})
 	}
+}
+
+// TestALockOfAnOlderClient has a fingerprint with the suffix that clients up to 0.16.0 append for AtMostOnce.
+func TestALockOfAnOlderClient(t *testing.T) {
+	t.Parallel()
+	request := func(body string) *http.Request {
+		r := post("/", body)
+		r.Header.Set("Content-Type", "application/json")
+		return r
+	}
+	const first, reordered = `{"a":1,"b":2}`, `{"b":2,"a":1}`
+	c, clock := clienttest.New(t)
+	_, err := c.ClaimRecord(t.Context(), types.Claim{
+		Scope:       "payments",
+		Key:         recordKey("alice", "k"),
+		Fingerprint: hash(describeRequest(request(first), []byte(first))) + "#0123456789abcdef",
+		Owner:       newCanonical(request(first), []byte(first)).opening + ":older",
+	})
+	assert.Must(t, err)
+
+	h := protect(t, c, Config{}, created)
+	expectCode(t, h, request(first), "409", "in_progress")
+	expectCode(t, h, request(reordered), "409", "in_progress")
+	expectBlocked(t, h, clock, request(first))
+	expectBlocked(t, h, clock, request(reordered))
+	expect(t, h, request(`{"a":2}`), "422")
+}
+
+func TestASlowCustomerDoesNotKeepTheLeaseAlive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, clock := clienttest.New(t)
+		h := protect(t, c, Config{Lease: 3 * time.Second}, func(w http.ResponseWriter, _ *http.Request) {
+			http.Error(w, "a bug", http.StatusInternalServerError)
+		})
+		cut, cutOff := context.WithCancel(t.Context())
+		defer cutOff()
+		go h.ServeHTTP(slowReader{httptest.NewRecorder(), time.Hour, cut, cutOff}, post("/", ""))
+		for range 10 {
+			time.Sleep(time.Second)
+			synctest.Wait()
+			clock.Advance(time.Second)
+		}
+		expectCode(t, h, post("/", ""), "409", "outcome_unknown")
+	})
 }
 
 func TestNewRefusesOptionsThatCannotWork(t *testing.T) {
@@ -130,8 +177,9 @@ func TestNewRefusesOptionsThatCannotWork(t *testing.T) {
 		field  string
 		config Config
 	}{
-		{"ReleaseStatuses", Config{AtMostOnce: true, ReleaseStatuses: []int{429}}},
-		{"AtMostOnce", Config{ReleaseStatuses: []int{503}}},
+		{"ReleaseStatuses", Config{ReleaseStatuses: []int{429}}},
+		{"AtLeastOnce", Config{AtLeastOnce: true, ReleaseStatuses: []int{503}}},
+		{"AtLeastOnce", Config{AtLeastOnce: true, AtMostOnce: true}},
 		{"KeepServerErrors", Config{AtMostOnce: true, KeepServerErrors: true, ReleaseStatuses: []int{503}}},
 		{"StreamTimeout", Config{StreamTimeout: -1}},
 	} {
@@ -174,7 +222,7 @@ func TestStreamTimeout(t *testing.T) {
 	}{
 		"whole":            {50, 1, 0, "50 parts in 50s, replayed 50 bytes"},
 		"too large":        {50, 100 << 10, 0, "50 parts in 50s, omitted"},
-		"endless":          {1000, 1, 0, "61 parts in 1m2s, omitted"},
+		"endless":          {1000, 1, 0, "61 parts in 1m2s, locked"},
 		"a slow customer":  {50, 1, 7 * time.Second, "50 parts in 1m51s, replayed 50 bytes"},
 		"a quick customer": {100, 1, time.Millisecond, "100 parts in 1m40s, replayed 100 bytes"},
 	} {
@@ -199,6 +247,8 @@ func TestStreamTimeout(t *testing.T) {
 			got := fmt.Sprintf("%d parts in %s, ", parts, time.Since(began).Round(time.Second))
 			if retry := send(h, "POST"); retry.Header().Get("Idempotent-Body-Omitted") != "" {
 				got += "omitted"
+			} else if retry.Code == http.StatusConflict {
+				got += "locked"
 			} else {
 				got += fmt.Sprintf("replayed %d bytes", retry.Body.Len())
 			}

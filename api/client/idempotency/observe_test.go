@@ -15,6 +15,7 @@ import (
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/clienttest"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func observeOutcomes(c *client.Client) *[]client.Outcome {
@@ -41,7 +42,7 @@ func TestBlockedKeyIsSeen(t *testing.T) {
 	c, clock := clienttest.New(t)
 	seen := observeOutcomes(c)
 	var log bytes.Buffer
-	config := Config{AtMostOnce: true, ReleaseStatuses: []int{}, Logger: slog.New(slog.NewTextHandler(&log, nil))}
+	config := Config{Logger: slog.New(slog.NewTextHandler(&log, nil))}
 	handler := protect(t, c, config, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) })
 	send := func() (code, logged string) {
 		log.Reset()
@@ -67,12 +68,13 @@ func TestBlockedKeyIsSeen(t *testing.T) {
 		t.Errorf("after the lease, the code is %q, want outcome_unknown", code)
 	}
 	for _, logged := range []string{afterFailure, afterRetry} {
-		for _, want := range []string{"blocked", key, lock.Owner} {
+		for _, want := range []string{"blocked", key} {
 			if !strings.Contains(logged, want) {
 				t.Errorf("the log lacks %q: %s", want, logged)
 			}
 		}
 	}
+	assert.Contains(t, "the log after the failure", afterFailure, lock.Owner)
 	if want := []client.Outcome{"in_doubt", "refused", "refused"}; !slices.Equal(*seen, want) {
 		t.Errorf("the outcomes are %v, want %v", *seen, want)
 	}

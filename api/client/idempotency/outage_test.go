@@ -35,7 +35,7 @@ func TestSmallerRecordOutlastsAnOutage(t *testing.T) {
 			default:
 				saved.Store(true)
 			}
-			return &http.Response{StatusCode: status, Request: r, Body: io.NopCloser(strings.NewReader(`{"locked":true,"token":"0f","leaseMs":60000}`))}, nil
+			return &http.Response{StatusCode: status, Request: r, Body: io.NopCloser(strings.NewReader(`{"locked":true,"atMostOnce":true,"token":"0f","leaseMs":60000}`))}, nil
 		})
 		c, err := client.New(client.WithServers("http://a"), client.WithAPIKey("k"), client.WithHTTPClient(&http.Client{Transport: cluster}))
 		if err != nil {
@@ -70,13 +70,13 @@ func TestFailOpenKeepsTheKey(t *testing.T) {
 						time.Sleep(grantTakes)
 						status = http.StatusOK
 					}
-					return &http.Response{StatusCode: status, Request: r, Body: io.NopCloser(strings.NewReader(`{"locked":true,"token":"0f","leaseMs":6000}`))}, nil
+					return &http.Response{StatusCode: status, Request: r, Body: io.NopCloser(strings.NewReader(`{"locked":true,"atMostOnce":true,"token":"0f","leaseMs":6000}`))}, nil
 				})
 				c, err := client.New(client.WithServers("http://a"), client.WithAPIKey("k"), client.WithHTTPClient(&http.Client{Transport: cluster}))
 				if err != nil {
 					t.Fatal(err)
 				}
-				protect, err := New(c, Config{Scope: "s", Principal: func(*http.Request) string { return "ann" }, FailOpen: true, AtMostOnce: true})
+				protect, err := New(c, Config{Scope: "s", Principal: func(*http.Request) string { return "ann" }, FailOpen: true})
 				if err != nil {
 					t.Fatal(err)
 				}

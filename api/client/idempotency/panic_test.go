@@ -42,7 +42,7 @@ func endHandler(value any) {
 	panic(value)
 }
 
-func TestAPanicIsACrashUnlessItAbortsAfterADisconnect(t *testing.T) {
+func TestAPanicIsACrash(t *testing.T) {
 	t.Parallel()
 	writeLittle := func(w http.ResponseWriter, _ *http.Request) { io.WriteString(w, "1 of 5") }
 	writeMuch := func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, maxBodyBytes+1)) }
@@ -60,10 +60,9 @@ func TestAPanicIsACrashUnlessItAbortsAfterADisconnect(t *testing.T) {
 		value   any // see endHandler
 		stays   bool
 		timeout time.Duration // of the request
-		isSaved bool
 	}{
-		"an abort after a failed write":      {work: writeMuch, value: http.ErrAbortHandler, isSaved: true},
-		"an abort after the grace":           {work: outlastContext, value: http.ErrAbortHandler, isSaved: true},
+		"an abort after a failed write":      {work: writeMuch, value: http.ErrAbortHandler},
+		"an abort after the grace":           {work: outlastContext, value: http.ErrAbortHandler},
 		"an abort during the grace":          {work: writeLittle, value: http.ErrAbortHandler},
 		"an abort while the customer stays":  {work: writeMuch, value: http.ErrAbortHandler, stays: true},
 		"an abort after the deadline":        {work: outlastContext, value: http.ErrAbortHandler, timeout: streamGrace / 2},
@@ -98,14 +97,8 @@ func TestAPanicIsACrashUnlessItAbortsAfterADisconnect(t *testing.T) {
 				if value != c.value || !strings.Contains(stack, "endHandler") {
 					t.Errorf("the server got the panic %v, want %v with the handler's stack:\n%s", value, c.value, stack)
 				}
-				if !c.isSaved {
-					assert.Equal(t, "outcome", (*outcomes)[0], client.OutcomeInDoubt)
-					expect(t, h, post("/", ""), "409")
-					return
-				}
-				assert.Equal(t, "outcome", (*outcomes)[0], client.OutcomeRan)
-				retry := expect(t, h, post("/", ""), "200 replayed")
-				assert.Equal(t, "Idempotent-Body-Omitted", retry.Header.Get("Idempotent-Body-Omitted"), "true")
+				assert.Equal(t, "outcome", (*outcomes)[0], client.OutcomeInDoubt)
+				expect(t, h, post("/", ""), "409")
 			})
 		})
 	}

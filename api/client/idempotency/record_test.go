@@ -14,6 +14,7 @@ import (
 
 	"github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestAnyBodyWithinTheLimitIsReplayed(t *testing.T) {
@@ -133,11 +134,11 @@ func TestHeadersKeepTheirBytes(t *testing.T) {
 func TestABodyShorterThanItsLengthIsNotWhole(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
-		method  string
-		status  int // 0 leaves it to the middleware
-		body    string
-		omitted string
-	}{{"POST", 200, "pa", "true"}, {"POST", 0, "", "true"}, {"POST", 200, "paid", ""}, {"POST", 304, "", ""}, {"HEAD", 200, "", ""}} {
+		method string
+		status int // 0 leaves it to the middleware
+		body   string
+		retry  int
+	}{{"POST", 200, "pa", 409}, {"POST", 0, "", 409}, {"POST", 200, "paid", 200}, {"POST", 304, "", 304}, {"HEAD", 200, "", 200}} {
 		h := protect(t, fake(t), Config{Methods: []string{c.method}}, func(w http.ResponseWriter, _ *http.Request) {
 			if w.Header().Set("Content-Length", "4"); c.status != 0 {
 				w.WriteHeader(c.status)
@@ -145,8 +146,20 @@ func TestABodyShorterThanItsLengthIsNotWhole(t *testing.T) {
 			}
 		})
 		send(h, c.method)
-		if got := send(h, c.method).Header(); got.Get("Idempotent-Body-Omitted") != c.omitted || got.Get("Idempotent-Replayed") == "" {
-			t.Errorf("%v: headers = %v, want Idempotent-Replayed, and Idempotent-Body-Omitted %q", c, got, c.omitted)
-		}
+		retry := send(h, c.method)
+		assert.Equal(t, fmt.Sprint("status of the retry for ", c), retry.Code, c.retry)
+		assert.Equal(t, fmt.Sprint("replayed for ", c), retry.Header().Get("Idempotent-Replayed") != "", c.retry != 409)
+	}
+}
+
+func TestOnlyAStatusWithoutABodyIsReplayedWithoutIt(t *testing.T) {
+	t.Parallel()
+	for status, want := range map[int64]string{200: "500 replayed", 402: "500 replayed", 204: "204 replayed", 304: "304 replayed"} {
+		c := fake(t)
+		_, err := c.CompleteRecord(t.Context(), types.Completion{
+			Scope: "payments", Key: recordKey("alice", "k"), Status: status, Headers: marshal(map[string]string{formatHeader: omitted}),
+		})
+		assert.Must(t, err)
+		expect(t, protect(t, c, Config{}, created), post("/", ""), want)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
+	"crypto/rand"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -13,6 +14,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/syllecta/syllecta/api/client/clienttest"
 )
 
 // These tests put the middleware together with the other parts of a service.
@@ -101,7 +104,7 @@ func TestAResponseInPartsOutlivesItsCustomer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		gone, disconnect := context.WithCancel(t.Context())
 		disconnect()
-		for parts, want := range map[int]string{2: "200 replayed aa", 1000: "200 replayed"} {
+		for parts, want := range map[int]string{2: "200 replayed aa", 1000: "409"} {
 			h := protect(t, fake(t), Config{}, func(w http.ResponseWriter, r *http.Request) {
 				for range parts {
 					w.(http.Flusher).Flush()
@@ -112,12 +115,52 @@ func TestAResponseInPartsOutlivesItsCustomer(t *testing.T) {
 				}
 			})
 			h.ServeHTTP(hungUp{httptest.NewRecorder()}, post("/", "").WithContext(gone))
-			got := expect(t, h, post("/", ""), want).Header
-			if omitted := got.Get("Idempotent-Body-Omitted") == "true"; omitted != (parts > 2) {
-				t.Errorf("%d parts: headers of the replay = %v, want the body omitted: %t", parts, got, parts > 2)
-			}
+			expect(t, h, post("/", ""), want)
 		}
 	})
+}
+
+func TestALargeResponseInOnePieceOutlivesItsCustomer(t *testing.T) {
+	t.Parallel()
+	noise := make([]byte, 2*maxBodyBytes) // a compressor passes it on in many writes
+	rand.Read(noise)
+	handler := func(w http.ResponseWriter, _ *http.Request) {
+		if _, err := w.Write(noise); err != nil {
+			panic(err)
+		}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		gone, disconnect := context.WithCancel(t.Context())
+		disconnect()
+		for _, h := range []http.Handler{
+			protect(t, fake(t), Config{}, handler),
+			protect(t, fake(t), Config{}, compress(handler)),
+			compress(protect(t, fake(t), Config{}, handler).ServeHTTP),
+		} {
+			r := post("/", "").WithContext(gone)
+			r.Header.Set("Accept-Encoding", "gzip")
+			h.ServeHTTP(hungUp{httptest.NewRecorder()}, r)
+			expectCode(t, h, post("/", ""), "500 replayed", "value_not_kept")
+		}
+	})
+}
+
+func TestAResponseThatFailsHalfwayIsACrash(t *testing.T) {
+	t.Parallel()
+	for name, fail := range map[string]http.HandlerFunc{
+		"a second status": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) },
+		"NoteError":       func(_ http.ResponseWriter, r *http.Request) { NoteError(r.Context()) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			c, clock := clienttest.New(t)
+			h := protect(t, c, Config{}, func(w http.ResponseWriter, r *http.Request) {
+				io.WriteString(w, "1 of 5")
+				fail(w, r)
+			})
+			expect(t, h, post("/", ""), "200 1 of 5")
+			expectBlocked(t, h, clock, post("/", ""))
+		})
+	}
 }
 
 func TestServeMuxRedirects(t *testing.T) {
@@ -157,21 +200,5 @@ func TestMethods(t *testing.T) {
 		r, want := post("/", ""), ""
 		r.Method, want, _ = strings.Cut(step, " ")
 		expect(t, h, r, want)
-	}
-}
-
-// TestFormThatOuterMiddlewareHasRead checks the limit and the remedy that the README names.
-func TestFormThatOuterMiddlewareHasRead(t *testing.T) {
-	t.Parallel()
-	byForm := func(r *http.Request, _ []byte) string { return r.PostForm.Encode() }
-	for want, config := range map[string]Config{"200 replayed 5": {}, "422": {Fingerprint: byForm}} {
-		protected := protect(t, fake(t), config, func(w http.ResponseWriter, r *http.Request) { io.WriteString(w, r.PostFormValue("amount")) })
-		outer := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-			r.PostFormValue("csrf")
-			protected.ServeHTTP(w, r)
-		})
-		expect(t, outer, post("/", "amount=5"), "200 5")
-		expect(t, outer, post("/", "amount=7"), want)
 	}
 }

@@ -69,8 +69,9 @@ func TestATimeoutInside(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c, clock := clienttest.New(t)
-				heir := protect(t, c, Config{}, created)
-				expect(t, protect(t, c, Config{}, tt.handler.ServeHTTP), post("/", ""), tt.want)
+				config := Config{AtLeastOnce: true}
+				heir := protect(t, c, config, created)
+				expect(t, protect(t, c, config, tt.handler.ServeHTTP), post("/", ""), tt.want)
 				expect(t, heir, post("/", ""), "409")
 				time.Sleep(time.Minute)
 				clock.Advance(time.Minute)
@@ -78,6 +79,16 @@ func TestATimeoutInside(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestATimeoutInsideOverridesAListedStatus(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		timeout := http.TimeoutHandler(slowly(created), time.Millisecond, "late")
+		h := protect(t, fake(t), Config{ReleaseStatuses: []int{503}}, timeout.ServeHTTP)
+		expect(t, h, post("/", ""), "503 late")
+		expect(t, h, post("/", ""), "409")
+		time.Sleep(time.Minute)
+	})
 }
 
 func TestAHandlersOwn503ReleasesAtOnce(t *testing.T) {
@@ -93,7 +104,7 @@ func TestAHandlersOwn503ReleasesAtOnce(t *testing.T) {
 			{withDeadline, withDeadline(slowly(busy))},
 		} {
 			c := fake(t)
-			expect(t, tt.outside(protect(t, c, Config{}, tt.inside.ServeHTTP)), post("/", ""), "503")
+			expect(t, tt.outside(protect(t, c, Config{AtLeastOnce: true}, tt.inside.ServeHTTP)), post("/", ""), "503")
 			expect(t, protect(t, c, Config{}, created), post("/", ""), "201 paid")
 		}
 	})
@@ -108,11 +119,16 @@ func TestAtMostOnceAfterACallWithoutAResponse(t *testing.T) {
 	}))
 	defer bank.Close()
 	for _, tt := range []struct {
-		path       string
-		atMostOnce bool
-		want       string
-	}{{"/drop", true, "409"}, {"/ok", true, "201 paid"}, {"/drop", false, "201 paid"}} {
-		c, config := fake(t), Config{AtMostOnce: tt.atMostOnce}
+		path   string
+		config Config
+		want   string
+	}{
+		{"/drop", Config{ReleaseStatuses: []int{500}}, "409"},
+		{"/ok", Config{ReleaseStatuses: []int{500}}, "201 paid"},
+		{"/drop", Config{AtLeastOnce: true}, "201 paid"},
+	} {
+		c := fake(t)
+		config := tt.config
 		expect(t, protect(t, c, config, func(w http.ResponseWriter, r *http.Request) {
 			charge, _ := http.NewRequestWithContext(r.Context(), http.MethodPost, bank.URL+tt.path, nil)
 			if resp, err := bank.Client().Do(charge); err == nil {
@@ -126,7 +142,7 @@ func TestAtMostOnceAfterACallWithoutAResponse(t *testing.T) {
 
 func TestAtMostOnceAfterTheDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		h := protect(t, fake(t), Config{AtMostOnce: true}, slowly(busy))
+		h := protect(t, fake(t), Config{ReleaseStatuses: []int{503}}, slowly(busy))
 		expect(t, withDeadline(h), post("/", ""), "503")
 		expect(t, h, post("/", ""), "409")
 	})

@@ -105,7 +105,8 @@ func TestCallerBreaksItsUpload(t *testing.T) {
 	g.until("the run", func() bool { return g.runs.Load() == 1 })
 	conn.Close()
 	g.counted(incomplete, 400)
-	g.want(200, "POST /", strings.Repeat("x", 2<<20), user, key)
+	g.want(409, "POST /", strings.Repeat("x", 2<<20), user, key)
+	g.wantRuns(1)
 }
 
 // Each of two waits is shorter than the timeout, and their sum is longer.

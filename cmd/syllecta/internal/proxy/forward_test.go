@@ -54,7 +54,7 @@ func TestBrokenUpload(t *testing.T) {
 	half := strings.Repeat("x", 1<<20+1)
 	for name, c := range map[string]struct {
 		framing, response string
-		released          bool
+		released          bool // if the service is safe to repeat
 	}{
 		"with a length":      {"Content-Length: 3000000\r\n\r\n", "", true},
 		"in chunks":          {"Transfer-Encoding: chunked\r\n\r\n300000\r\n", "", true},
@@ -62,32 +62,32 @@ func TestBrokenUpload(t *testing.T) {
 		"after the response": {"Content-Length: 3000000\r\n\r\n", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", false},
 		"after half a head":  {"Content-Length: 3000000\r\n\r\n", "HTTP/1.1 103 Early Hints\r\n\r\nHTTP/1.1 2", false},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			g := newRig(t, func(w http.ResponseWriter, _ *http.Request) {
-				conn, _, _ := http.NewResponseController(w).Hijack()
+		for _, atLeastOnce := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " ", atLeastOnce), func(t *testing.T) {
+				t.Parallel()
+				g := newRig(t, func(w http.ResponseWriter, _ *http.Request) {
+					conn, _, _ := http.NewResponseController(w).Hijack()
+					defer conn.Close()
+					io.WriteString(conn, c.response)
+					io.Copy(io.Discard, conn)
+				}, func(config *Config) { config.AtLeastOnce = atLeastOnce })
+				conn := assert.MustGet(net.Dial("tcp", g.address))
 				defer conn.Close()
-				io.WriteString(conn, c.response)
-				io.Copy(io.Discard, conn)
-			}, nil)
-			conn := assert.MustGet(net.Dial("tcp", g.address))
-			defer conn.Close()
-			// The chunked reader of net/http waits until it has filled its buffer.
-			fmt.Fprintf(conn, "POST / HTTP/1.1\r\nHost: a\r\n%s\r\n%s\r\n%s%s", user, key, c.framing, half+half)
-			g.until("the run", func() bool { return g.runs.Load() == 1 })
-			if c.response != "" {
-				response(conn)
-			}
-			conn.Close()
-			g.until("the end", func() bool { return strings.Contains(g.page("/metrics"), "syllecta_proxy_requests_total{") })
-			state := g.record().State
-			if released := state == "absent"; released != c.released {
-				t.Errorf("the record is %s, want released: %t", state, c.released)
-			}
-			if state == "completed" {
-				t.Error("the record is completed, want no saved result")
-			}
-		})
+				// The chunked reader of net/http waits until it has filled its buffer.
+				fmt.Fprintf(conn, "POST / HTTP/1.1\r\nHost: a\r\n%s\r\n%s\r\n%s%s", user, key, c.framing, half+half)
+				g.until("the run", func() bool { return g.runs.Load() == 1 })
+				if c.response != "" {
+					response(conn)
+				}
+				conn.Close()
+				g.until("the end", func() bool { return strings.Contains(g.page("/metrics"), "syllecta_proxy_requests_total{") })
+				want := "locked"
+				if c.released && atLeastOnce {
+					want = "absent"
+				}
+				assert.Equal(t, "state of the record", g.record().State, want)
+			})
+		}
 	}
 }
 
@@ -127,7 +127,7 @@ func TestJobOutlivesItsCaller(t *testing.T) {
 			if _, err := io.Copy(io.Discard, body); err == nil {
 				t.Error("half a response looks whole")
 			}
-			header, _ := g.want(200, "POST /", "", user, key)
+			header, _ := g.want(500, "POST /", "", user, key)
 			assert.Equal(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
 		})
 	}
@@ -164,8 +164,10 @@ func TestEndlessStreamEndsWithTheTimeout(t *testing.T) {
 	if _, err := io.ReadAll(body); err != io.ErrUnexpectedEOF {
 		t.Errorf("the stream ended with %v, want %v", err, io.ErrUnexpectedEOF)
 	}
-	header, _ := g.want(200, "POST /", "", user, key)
-	assert.Equal(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
+	g.counted(unknown, 200)
+	g.clock.Advance(time.Hour)
+	_, text := g.want(409, "POST /", "", user, key)
+	assert.Contains(t, "body of the retry", text, "outcome_unknown")
 }
 
 func TestWhichRequestsShareConnections(t *testing.T) {
@@ -246,7 +248,7 @@ func TestDrainFinishesSaves(t *testing.T) {
 	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case !strings.Contains(string(assert.MustGet(io.ReadAll(r.Body))), `"token"`):
-			io.WriteString(w, `{"locked":true,"token":"00000000000000000000000000000001","fence":1,"leaseMs":600000,"takeover":false}`)
+			io.WriteString(w, `{"locked":true,"atMostOnce":true,"token":"00000000000000000000000000000001","fence":1,"leaseMs":600000,"takeover":false}`)
 		case draining.Load():
 			saved.Store(true)
 			io.WriteString(w, `{}`)

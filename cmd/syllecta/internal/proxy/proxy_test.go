@@ -65,7 +65,7 @@ func newRig(t *testing.T, service http.HandlerFunc, change func(*Config), prepar
 	t.Cleanup(g.service.Close)
 	config := Config{
 		Config: idempotency.Config{
-			Scope: "s", Methods: []string{"POST"}, AtMostOnce: true, Logger: slog.New(slog.NewTextHandler(secretFree{t}, nil)),
+			Scope: "s", Methods: []string{"POST"}, Logger: slog.New(slog.NewTextHandler(secretFree{t}, nil)),
 		},
 		Upstream: assert.MustGet(url.Parse(g.service.URL)), PrincipalHeader: "X-User", Timeout: patience, DrainTimeout: patience,
 	}
@@ -210,11 +210,11 @@ func TestLargeBodies(t *testing.T) {
 	g := newRig(t, func(w http.ResponseWriter, r *http.Request) { w.Write(assert.MustGet(io.ReadAll(r.Body))) }, nil)
 	large := strings.Repeat("x", 2<<20)
 	_, first := g.want(200, "POST /", large, user, key)
-	header, again := g.want(200, "POST /", large, user, key)
+	header, again := g.want(500, "POST /", large, user, key)
 	if first != large {
 		t.Errorf("the first body differs from the upload: got %d bytes, want %d", len(first), len(large))
 	}
-	assert.Equal(t, "length of the replayed body", len(again), 0)
+	assert.Contains(t, "body of the replay", again, `"code":"value_not_kept"`)
 	assert.Equal(t, "Idempotent-Body-Omitted of the replay", header.Get("Idempotent-Body-Omitted"), "true")
 	g.want(422, "POST /", large+"y", user, key)
 	g.wantRuns(1)
@@ -228,6 +228,7 @@ func TestOnePrincipal(t *testing.T) {
 			t.Errorf(`%q: body = %s, want it to contain "one header X-User"`, headers, text)
 		}
 	}
+	g.want(500, "POST /", "", "X-User: undefined", key)
 	g.wantRuns(0)
 
 	g = newRig(t, ok, func(c *Config) { c.PrincipalHeader, c.PrincipalCookie = "", "sid" })
@@ -362,7 +363,7 @@ func TestUnknownOutcome(t *testing.T) {
 						io.Copy(io.Discard, conn)
 					}
 				}, func(config *Config) {
-					if config.AtMostOnce, config.KeepServerErrors = atMostOnce, true; c.status == 504 {
+					if config.AtLeastOnce, config.KeepServerErrors = !atMostOnce, true; c.status == 504 {
 						config.Timeout = 3 * time.Second
 					}
 				})
@@ -385,12 +386,12 @@ func TestUnknownOutcome(t *testing.T) {
 	}
 }
 
-func TestServerErrorReleases(t *testing.T) {
+func TestSlowListedErrorReleases(t *testing.T) {
 	t.Parallel()
 	g := newRig(t, func(w http.ResponseWriter, _ *http.Request) {
 		time.Sleep(1100 * time.Millisecond) // the middleware suspects a timeout from a second on
 		w.WriteHeader(503)
-	}, nil)
+	}, func(c *Config) { c.ReleaseStatuses = []int{503} })
 	g.want(503, "POST /", "", user, key)
 	assert.Equal(t, "state of the record", g.record().State, "absent")
 }

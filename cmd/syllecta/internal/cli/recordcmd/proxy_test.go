@@ -42,19 +42,10 @@ func TestProxyRefusesWrongFlags(t *testing.T) {
 		}
 	}
 	// The wrong API key ends the proxy after its start.
-	for flags, warns := range map[string]bool{
-		"":                     true,
-		"--keep-server-errors": true,
-		"--release-statuses=":  false,
-		"--release-statuses= --keep-server-errors": false,
-		"--at-most-once=false":                     false,
-	} {
+	for _, flags := range []string{"", "--release-statuses=", "--release-statuses=408 --keep-server-errors", "--at-most-once=false"} {
 		errText, code := start("wrong", flags)
 		if code != cli.ExitNotAuthorised {
 			t.Errorf("exit code with %q = %d, want %d; stderr: %s", flags, code, cli.ExitNotAuthorised, errText)
-		}
-		if got := strings.Contains(errText, "--release-statuses"); got != warns {
-			t.Errorf("warning about --release-statuses with %q = %t, want %t; stderr: %s", flags, got, warns, errText)
 		}
 	}
 	if errText, code := start("wrong", "--listen=8080"); code != cli.ExitNotAuthorised {
