@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/gofiber/fiber/v3"
+	fibercompress "github.com/gofiber/fiber/v3/middleware/compress"
 
 	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/test/clients/recipes"
@@ -22,21 +23,31 @@ func init() {
 		runsAgain = "Fiber's middleware saves no error, no stream of unknown length and no very large file, so a retry runs the handler"
 		tooLarge  = "the response is too large for a record, so a retry gets 500"
 	)
-	leavingRows = append(leavingRows, leavingRow{
-		name:  "fiber",
-		start: startLeavingFiber,
-		blind: "fasthttp notices a disconnect only when it writes",
-		waits: "Fiber's middleware waits for the lock",
-		unsaved: map[string]string{
-			"error": runsAgain, "failure": runsAgain, "stream": runsAgain, "huge-stream": runsAgain, "huge-file": runsAgain,
-			"large": tooLarge, "huge": tooLarge,
-		},
-	})
+	row := func(name string, chain func(protect fiber.Handler) []any) leavingRow {
+		return leavingRow{
+			name:  name,
+			start: func(t *testing.T, tn tenant) string { return startLeavingFiber(t, tn, chain) },
+			blind: "fasthttp notices a disconnect only when it writes",
+			waits: "Fiber's middleware waits for the lock",
+		}
+	}
+	plain := row("fiber", func(protect fiber.Handler) []any { return []any{protect} })
+	plain.unsaved = map[string]string{
+		"error": runsAgain, "failure": runsAgain, "stream": runsAgain, "huge-stream": runsAgain, "huge-file": runsAgain,
+		"large": tooLarge, "huge": tooLarge,
+	}
+	outside := row("fiber-gzip-outside", func(protect fiber.Handler) []any { return []any{fibercompress.New(), protect} })
+	outside.compresses = true
+	outside.unsaved = map[string]string{"large": tooLarge}
+	inside := row("fiber-gzip-inside", func(protect fiber.Handler) []any { return []any{protect, fibercompress.New()} })
+	inside.compresses = true
+	leavingRows = append(leavingRows, plain, outside, inside)
 }
 
-func startLeavingFiber(t *testing.T, tn tenant) string {
+func startLeavingFiber(t *testing.T, tn tenant, chain func(protect fiber.Handler) []any) string {
 	app := fiber.New()
-	app.Post("/*", recipes.FiberIdempotency(tn.Client, func(fiber.Ctx) string { return "ann" }), respondInFiber)
+	app.Use(chain(recipes.FiberIdempotency(tn.Client, func(fiber.Ctx) string { return "ann" }))...)
+	app.Post("/*", respondInFiber)
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	assert.Must(t, err)
 	go app.Listener(listener, fiber.ListenConfig{DisableStartupMessage: true})

@@ -37,17 +37,21 @@ func init() {
 			holdsBack: map[string]string{"stream/reader": "the framework copies a reader without flushing"},
 		}
 	}
+	onlyWrapped := framework("echo-only-wrapped", leavingEcho(wrapEcho))
+	onlyWrapped.unsaved = map[string]string{"empty,implicit": "Echo may yet report an error, so the key is blocked"}
 	leavingRows = append(leavingRows,
 		netHTTP("nethttp", http1),
 		netHTTP("nethttp-h2c", h2c),
 		netHTTP("nethttp-h2c-reset", h2cReset),
 		framework("echo", leavingEcho(mounts.Echo)),
-		framework("echo-only-wrapped", leavingEcho(wrapEcho)),
-		framework("echo5", leavingEcho5),
-		framework("gin", leavingGin),
-		leavingRow{name: "proxy", start: startLeavingProxy, blind: "the proxy hides a disconnect from the service"},
+		onlyWrapped,
+		framework("echo5", leavingEcho5(mounts.Echo5)),
+		framework("gin", leavingGin(mounts.Gin)),
+		leavingRow{name: "proxy", start: servesProxy(leavingNetHTTP(unprotected)), blind: hiddenByProxy},
 	)
 }
+
+const hiddenByProxy = "the proxy hides a disconnect from the service"
 
 // servesGo serves an application in the test's own process.
 func servesGo(app func(protector) http.Handler) func(*testing.T, tenant) string {
@@ -210,86 +214,93 @@ func leavingEcho(mount func(*echo.Echo, protector)) func(protector) http.Handler
 	}
 }
 
-func leavingEcho5(protect protector) http.Handler {
-	e := echo5.New()
-	e.Filesystem = os.DirFS("/")
-	e.Use(echo5.WrapMiddleware(protect), respondToErrors)
-	e.POST("/*", func(c *echo5.Context) error {
-		r := c.Request()
-		path := doWork(r)
-		c.Response().Header().Set("X-Order", "7")
-		switch r.URL.Path {
-		case "/json":
-			return c.JSON(http.StatusCreated, map[string]int{"id": 7})
-		case "/empty":
-			return c.NoContent(http.StatusNoContent)
-		case "/empty/implicit":
-			return nil
-		case "/redirect":
-			return c.Redirect(http.StatusSeeOther, "/orders/7")
-		case "/file":
-			return c.Attachment(path[1:], "report.txt")
-		case "/stream":
-			return writeChunks(c.Response(), r)
-		case "/stream/reader":
-			reader := chunkReader(r.Context(), r.Header.Get("X-Script"))
-			defer reader.Close()
-			return c.Stream(http.StatusOK, "text/plain", reader)
-		case "/large":
-			return c.Blob(http.StatusOK, "text/plain", assert.MustGet(os.ReadFile(path)))
-		case "/bank":
-			return c.Blob(http.StatusPaymentRequired, "text/plain", askBank(r))
-		case "/error":
-			return echo5.NewHTTPError(http.StatusPaymentRequired, "no funds")
-		}
-		return io.ErrUnexpectedEOF
-	})
-	return e
+func leavingEcho5(mount func(*echo5.Echo, protector)) func(protector) http.Handler {
+	return func(protect protector) http.Handler {
+		e := echo5.New()
+		e.Filesystem = os.DirFS("/")
+		mount(e, protect)
+		e.POST("/*", func(c *echo5.Context) error {
+			r := c.Request()
+			path := doWork(r)
+			c.Response().Header().Set("X-Order", "7")
+			switch r.URL.Path {
+			case "/json":
+				return c.JSON(http.StatusCreated, map[string]int{"id": 7})
+			case "/empty":
+				return c.NoContent(http.StatusNoContent)
+			case "/empty/implicit":
+				return nil
+			case "/redirect":
+				return c.Redirect(http.StatusSeeOther, "/orders/7")
+			case "/file":
+				return c.Attachment(path[1:], "report.txt")
+			case "/stream":
+				return writeChunks(c.Response(), r)
+			case "/stream/reader":
+				reader := chunkReader(r.Context(), r.Header.Get("X-Script"))
+				defer reader.Close()
+				return c.Stream(http.StatusOK, "text/plain", reader)
+			case "/large":
+				return c.Blob(http.StatusOK, "text/plain", assert.MustGet(os.ReadFile(path)))
+			case "/bank":
+				return c.Blob(http.StatusPaymentRequired, "text/plain", askBank(r))
+			case "/error":
+				return echo5.NewHTTPError(http.StatusPaymentRequired, "no funds")
+			}
+			return io.ErrUnexpectedEOF
+		})
+		return e
+	}
 }
 
-func leavingGin(protect protector) http.Handler {
-	router := gin.New()
-	mounts.Gin(router, protect)
-	router.POST("/*path", func(c *gin.Context) {
-		path := doWork(c.Request)
-		c.Header("X-Order", "7")
-		switch c.Request.URL.Path {
-		case "/json":
-			c.JSON(http.StatusCreated, gin.H{"id": 7})
-		case "/empty":
-			c.Status(http.StatusNoContent)
-		case "/empty/implicit":
-		case "/redirect":
-			c.Redirect(http.StatusSeeOther, "/orders/7")
-		case "/file":
-			c.FileAttachment(path, "report.txt")
-		case "/stream":
-			c.Header("Content-Type", "text/plain")
-			c.Stream(func(w io.Writer) bool {
-				chunk := askScript(c.Request.Context(), c.GetHeader("X-Script"), "chunk")
-				_, err := w.Write(chunk)
-				return err == nil && len(chunk) > 0
-			})
-		case "/stream/reader":
-			reader := chunkReader(c.Request.Context(), c.GetHeader("X-Script"))
-			defer reader.Close()
-			c.DataFromReader(http.StatusOK, -1, "text/plain", reader, nil)
-		case "/large":
-			c.Data(http.StatusOK, "text/plain", assert.MustGet(os.ReadFile(path)))
-		case "/bank":
-			c.Data(http.StatusPaymentRequired, "text/plain", askBank(c.Request))
-		case "/error":
-			c.AbortWithStatusJSON(http.StatusPaymentRequired, "no funds")
-		case "/failure":
-			c.Error(io.ErrUnexpectedEOF)
-		}
-	})
-	return router
+func leavingGin(mount func(*gin.Engine, protector)) func(protector) http.Handler {
+	return func(protect protector) http.Handler {
+		router := gin.New()
+		mount(router, protect)
+		router.POST("/*path", func(c *gin.Context) {
+			path := doWork(c.Request)
+			c.Header("X-Order", "7")
+			switch c.Request.URL.Path {
+			case "/json":
+				c.JSON(http.StatusCreated, gin.H{"id": 7})
+			case "/empty":
+				c.Status(http.StatusNoContent)
+			case "/empty/implicit":
+			case "/redirect":
+				c.Redirect(http.StatusSeeOther, "/orders/7")
+			case "/file":
+				c.FileAttachment(path, "report.txt")
+			case "/stream":
+				c.Header("Content-Type", "text/plain")
+				c.Stream(func(w io.Writer) bool {
+					chunk := askScript(c.Request.Context(), c.GetHeader("X-Script"), "chunk")
+					_, err := w.Write(chunk)
+					return err == nil && len(chunk) > 0
+				})
+			case "/stream/reader":
+				reader := chunkReader(c.Request.Context(), c.GetHeader("X-Script"))
+				defer reader.Close()
+				c.DataFromReader(http.StatusOK, -1, "text/plain", reader, nil)
+			case "/large":
+				c.Data(http.StatusOK, "text/plain", assert.MustGet(os.ReadFile(path)))
+			case "/bank":
+				c.Data(http.StatusPaymentRequired, "text/plain", askBank(c.Request))
+			case "/error":
+				c.AbortWithStatusJSON(http.StatusPaymentRequired, "no funds")
+			case "/failure":
+				c.Error(io.ErrUnexpectedEOF)
+			}
+		})
+		return router
+	}
 }
 
-func startLeavingProxy(t *testing.T, tn tenant) string {
-	service := httptest.NewServer(leavingNetHTTP(unprotected))
-	t.Cleanup(service.Close)
-	address, _ := tn.startProxy(t, service.Listener.Addr().String(), "--lease", leavingLease.String())
-	return "http://" + address
+// servesProxy puts syllecta proxy in front of an application.
+func servesProxy(app http.Handler) func(*testing.T, tenant) string {
+	return func(t *testing.T, tn tenant) string {
+		service := httptest.NewServer(app)
+		t.Cleanup(service.Close)
+		address, _ := tn.startProxy(t, service.Listener.Addr().String(), "--lease", leavingLease.String())
+		return "http://" + address
+	}
 }

@@ -3,20 +3,15 @@ package clients
 import (
 	"net/http"
 	"net/http/httptest"
-	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/syllecta/syllecta/internal/mdtest"
 )
 
-// TestProxyBeforeATimeout puts the first example of idempotency/proxy.md before services whose timeout responds while the handler charges.
+// TestProxyBeforeATimeout puts a proxy with the default flags before services whose timeout responds while the handler charges.
 func TestProxyBeforeATimeout(t *testing.T) {
 	t.Parallel()
-	example := mdtest.Read(t, "docs/idempotency/proxy.md").Line("syllecta proxy ")
-	flags := regexp.MustCompile(`--release-statuses\S*`).FindAllString(example, -1)
 	for framework, timeoutStatus := range map[string]int{"go": 503, "express": 503, "fastify": 503, "nestjs": 408} {
 		if framework != "go" && !typeScript.installed() {
 			continue
@@ -29,7 +24,7 @@ func TestProxyBeforeATimeout(t *testing.T) {
 				<-t.Context().Done()
 			})
 			tn := newTenant(t)
-			proxy, _ := tn.startProxy(t, strings.TrimPrefix(tn.startTimingOut(t, framework, slowBank), "http://"), flags...)
+			proxy, _ := tn.startProxy(t, strings.TrimPrefix(tn.startTimingOut(t, framework, slowBank), "http://"))
 
 			if status, body := placeOrder(browser, proxy, "slow"); status != timeoutStatus {
 				t.Fatalf("got %d %s, want the timeout's %d", status, body, timeoutStatus)

@@ -6,6 +6,8 @@ import (
 
 	"github.com/gin-gonic/gin"
 	"github.com/labstack/echo/v4"
+
+	"github.com/syllecta/syllecta/api/client/idempotency"
 )
 
 // Echo protects the routes of Echo 4.
@@ -13,6 +15,7 @@ func Echo(e *echo.Echo, protect func(http.Handler) http.Handler) {
 	e.Use(echo.WrapMiddleware(protect), func(next echo.HandlerFunc) echo.HandlerFunc {
 		return func(c echo.Context) error {
 			if err := next(c); err != nil {
+				idempotency.NoteError(c.Request().Context())
 				c.Error(err) // responds now, so that the response is saved before it is sent
 			} else if !c.Response().Committed && c.Request().Context().Err() == nil {
 				c.Response().WriteHeader(http.StatusOK)
@@ -31,6 +34,9 @@ func Gin(router *gin.Engine, protect func(http.Handler) http.Handler) {
 			c.Writer, c.Request = gin.CreateTestContextOnly(w, router).Writer, r // gin has no other way to wrap a writer
 			c.Status(outer.Status())
 			c.Next()
+			if len(c.Errors) > 0 && (c.IsAborted() || !c.Writer.Written()) {
+				idempotency.NoteError(r.Context())
+			}
 			if len(c.Errors) > 0 && !c.Writer.Written() && c.Writer.Status() == http.StatusOK {
 				c.Status(http.StatusInternalServerError)
 			}
