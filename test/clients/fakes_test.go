@@ -253,13 +253,20 @@ func flatten(out map[string]any, prefix, object string, seen map[string][]any) e
 // randomFakeCase lets a second pass after each lease or TTL of a second, so that no response depends on the speed of the machine.
 func randomFakeCase(r *rand.Rand) (steps []fakeStep) {
 	choices := map[string]map[string][]string{
-		"claim":    {"owner": {"", `"a"`, `"b"`}, "fingerprint": {"", `"x"`, `"x"`, `"y"`}, "lockMs": {"0", "3600000", "1000", "1000"}, "ttlSeconds": {"", "1200"}},
+		"claim": {
+			"owner":       {"", `"a"`, `"b"`},
+			"fingerprint": {"", `"x"`, `"x"`, `"y"`, `"x#0123456789abcdef"`, `"#fedcba9876543210"`},
+			"lockMs":      {"0", "3600000", "1000", "1000"},
+			"ttlSeconds":  {"", "1200"},
+			"atMostOnce":  {"", "", "true"},
+			"reconcile":   {"", "", "true"},
+		},
 		"renew":    {"token": {"-1", "-1", "-2"}, "lockMs": {"0", "7200000", "1000"}},
-		"release":  {"token": {"-1", "-2"}},
+		"release":  {"token": {"", "", "-1", "-2"}, "owner": {"", `"a"`, `"b"`}},
 		"complete": {"token": {"", "-1", "-1", "-2"}, "body": {"", "[1, 2]"}, "ttlSeconds": {"", "1", "2400"}, "ifState": {"", "", `"absent"`, `"lapsed"`}},
 		"delete":   {"ifState": {"", `"locked"`, `"lapsed"`, `"completed"`}},
 	}
-	actions := []string{"claim", "claim", "claim", "claim", "renew", "renew", "release", "complete", "delete", "delete"}
+	actions := []string{"claim", "claim", "claim", "claim", "renew", "renew", "release", "release", "complete", "delete", "delete"}
 	for waits := 0; waits < 3 && len(steps) < 40; {
 		step, read := fakeStep{Do: actions[r.IntN(len(actions))], With: map[string]json.RawMessage{}}, fakeStep{Do: "read"}
 		for _, name := range slices.Sorted(maps.Keys(choices[step.Do])) {
