@@ -619,7 +619,7 @@ test("a repeated claim whose lock is lost before the work is withdrawn", async (
     if (sent.length === 1) return problem(503, "outcome_unknown")
     if (sent.length === 2) t.mock.timers.setTime(5000)
     return route.endsWith("renew") ? problem(409, "lock_lost") : granted()
-  })
+  }, { batching: false }) // the withdrawal could otherwise share a request with the next claim
   let skipped = 0
   performance.now = () => Date.now() - (skipped ||= Date.now() >= 5000 ? 5000 : 0)
   await turn(client.once("s", "k", () => 1, { atMostOnce: true }))
