@@ -65,19 +65,24 @@ class ASGI(ClusterTest):
         _, body, _ = await post(app, gone=True)
         self.assertEqual(await post(app), (200, body, True))
 
-    async def test_an_upload_that_breaks_off_releases_the_key(self):
+    async def test_an_upload_that_breaks_off_frees_its_key_only_before_the_handler_or_if_that_is_safe_to_repeat(self):
         async def complain(request, receive, send):
             while (await receive())["type"] != "http.disconnect":
                 pass
             await send({"type": "http.response.start", "status": 400, "headers": []})
             await send({"type": "http.response.body"})
 
-        await post(self.protect(complain), bytes(1 << 20), more=True, gone=True)
-        self.assertEqual(await post(self.protect(responding(b"1")), bytes(2 << 20)), (200, b"1", False))
+        cases = ("early", 10, {}, 200), ("late", 1 << 20, {}, 409), ("safe", 1 << 20, {"at_most_once": False}, 200)
+        for user, size, options, want in cases:
+            with self.subTest(user):
+                with contextlib.suppress(ValueError):  # post finds no response if the middleware has sent none
+                    await post(self.protect(complain, user, **options), bytes(size), more=True, gone=True)
+                status, _, replayed = await post(self.protect(responding(b"1"), user, **options), bytes(2 << 20))
+                self.assertEqual((status, replayed), (want, False))
 
     async def test_odd_responses_are_replayed(self):
         for name, body, headers in [
-            ("NaN", b"[NaN]", []),
+            ("not a number", b"[NaN]", []),
             ("a long number", b"1" * 5000, []),
             ("deep", b"[" * 5000 + b"]" * 5000, []),
             ("fields of the request", b'1,"status":402', []),
@@ -88,7 +93,7 @@ class ASGI(ClusterTest):
                 app = self.protect(responding(body, headers), name)
                 self.assertEqual([await post(app), await post(app)], [(200, body, False), (200, body, True)])
 
-    async def test_a_stream_leaves_at_once_and_counts_even_if_it_breaks_off(self):
+    async def test_a_stream_leaves_at_once_and_counts_as_a_crash_if_it_breaks_off(self):
         sent = asyncio.Queue()
 
         async def stream(request, receive, send):
@@ -97,16 +102,35 @@ class ASGI(ClusterTest):
             self.assertEqual(sent.qsize(), 2)
 
         self.assertEqual(await post(self.protect(stream), sent=sent), (200, b"1", False))
-        self.assertEqual(await post(self.protect(stream)), (200, b"", True))
+        self.assertEqual((await post(self.protect(stream)))[0], 409)
 
     async def test_the_retry_after_an_exception(self):
         async def fail(*_):
             raise KeyError
 
-        for option, status in ("required", 200), ("keep_server_errors", 500), ("at_most_once", 409):
-            with self.assertRaises(KeyError):
-                await post(self.protect(fail, option, **{option: True}))
-            self.assertEqual((await post(self.protect(responding(b"1"), option, **{option: True})))[0], status)
+        cases = {
+            "the defaults": ({}, 409),
+            "a listed 500": ({"release_statuses": [500]}, 409),
+            "safe to repeat": ({"at_most_once": False}, 200),
+            "kept": ({"keep_server_errors": True}, 500),
+        }
+        for user, (options, want) in cases.items():
+            with self.subTest(user):
+                with self.assertRaises(KeyError):
+                    await post(self.protect(fail, user, **options))
+                status, body, _ = await post(self.protect(responding(b"1"), user, **options))
+                self.assertEqual(status, want)
+                self.assertNotIn(b"value_not_kept", body)  # which would say that the work is done
+
+    async def test_a_meaningless_principal_or_fingerprint_is_rejected_before_the_handler(self):
+        for text in str(None), str(object()), "undefined", "[object Object]":
+            with self.subTest(text):
+                with self.assertRaisesRegex(ValueError, "principal returned"):
+                    await post(self.protect(self.fail, text))
+                with self.assertRaisesRegex(ValueError, "fingerprint returned"):
+                    await post(self.protect(self.fail, fingerprint=lambda *_, text=text: text))
+        bystander = self.protect(responding(b"1"), "Nonesuch", fingerprint=lambda _, body: body)
+        self.assertEqual(await post(bystander, b"null"), (200, b"1", False))
 
     async def test_a_fingerprint_of_its_own(self):
         app = self.protect(responding(b"1"), fingerprint=lambda request, body: body.decode().lower() * 300)

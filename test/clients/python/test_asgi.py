@@ -4,9 +4,12 @@ import asyncio
 import base64
 import contextlib
 import gzip
+import itertools
 import json
+import random
 import threading
 import unittest
+import uuid
 import zlib
 from pathlib import Path
 from types import ModuleType
@@ -45,6 +48,10 @@ async def send(app, url="/pay", method="POST", headers=None, **request):
 async def parts(body, size=100_000):
     for start in range(0, len(body), size):
         yield body[start : start + size]
+
+
+def returning(body):
+    return lambda: Response(body, 201)
 
 
 def summary(response):
@@ -92,15 +99,56 @@ class ReleaseStatuses(MiddlewareTest):
         lists = [{"release_statuses": wrong} for wrong in ([429], 503, "503", ["503"])]
         for wrong in *lists, {"release_statuses": [], "at_most_once": False}, {"release_statuses": [503], "keep_server_errors": True}:
             with self.assertRaisesRegex((TypeError, ValueError), "release_statuses"):
-                self.protect(None, **{"at_most_once": True, **wrong})
+                self.protect(None, **wrong)
 
-    async def test_a_guess_warns_once(self):
-        cases = ({"release_statuses": [500]}, 500, 0), ({}, 429, 0), ({"at_most_once": False}, 500, 0), ({}, 500, 1)
-        for options, status, warnings in cases:
-            app = self.protect(Response(status_code=status), **{"at_most_once": True, **options})
-            with mock.patch("syllecta._failure_rule.log") as log:
-                self.assertEqual([(await send(app)).status_code for _ in range(2)], [status, status])
-            self.assertEqual(str(log.warning.call_args_list).count("release_statuses"), warnings)
+    async def test_a_returned_status_frees_the_key_and_a_raised_one_blocks_it(self):
+        def returns(status: int):
+            try:
+                raise KeyError
+            except KeyError:  # an exception that the handler itself has dealt with
+                return Response(status_code=status)
+
+        def raises(status: int):
+            raise HTTPException(status)
+
+        def ours(app):
+            return self.protect(app, release_statuses=[503])
+
+        orders = [ours], [passing, ours], [ours, passing], [ours, GZipMiddleware, passing, passing], [ours, Timeout().cancelling]
+        for (order, layers), status, handler in self.cases(itertools.product(enumerate(orders), (401, 429, 503), (returns, raises))):
+            with self.subTest(handler.__name__, order=order, status=status):
+                app = self.shop(handler, *layers)
+                got = [(await send(app, f"/pay?status={status}", headers={"accept-encoding": "gzip"})).status_code for _ in range(2)]
+                self.assertEqual(got, [status, 409 if handler is raises else status])
+
+    async def test_an_exception_that_the_program_turns_into_a_status_blocks_the_key(self):
+        def catching(app):
+            async def dispatch(request, call_next):
+                try:
+                    return await call_next(request)
+                except KeyError:
+                    return Response(status_code=429)
+
+            return BaseHTTPMiddleware(app, dispatch)
+
+        for layers in self.cases([[], [passing], [catching]]):
+            app = self.shop(lambda: {}[0], self.protect, *layers)
+            if catching not in layers:
+                app.add_exception_handler(KeyError, lambda *_: Response(status_code=429))
+            self.assertEqual([(await send(app)).status_code for _ in range(2)], [429, 409])
+
+    async def test_an_exception_outside_the_middleware_is_not_the_handler_s(self):
+        app = self.protect(Response(status_code=429))
+        try:
+            raise KeyError
+        except KeyError:
+            self.assertEqual([(await send(app)).status_code for _ in range(2)], [429, 429])
+
+    async def test_the_409_of_an_inner_middleware_frees_the_outer_key(self):
+        inner = self.protect(Response(status_code=500), scope=self.scope + "-inner")
+        await send(inner)
+        self.assertEqual((await send(self.protect(inner))).status_code, 409)
+        self.assertEqual(summary(await send(self.protect(Response(status_code=201)))), (201, False))
 
 
 class Requests(MiddlewareTest):
@@ -207,7 +255,10 @@ class Responses(MiddlewareTest):
             app = self.protect(responding(body, [(b"content-encoding", encoding)]))
             await post(app)
             response = await send(app, "/payments?amount=1", headers={"accept-encoding": "*, gzip;q=0, deflate; q=0.0, br;Q=0"})
-            self.assertEqual((response.content, "idempotent-body-omitted" in response.headers), (decoded, not decoded))
+            if decoded:
+                self.assertEqual(response.content, decoded)
+            else:
+                self.assertEqual((response.status_code, response.json()["code"]), (500, "value_not_kept"))
             self.assertNotIn("content-encoding", response.headers)
 
     async def test_a_short_stream_outlives_its_client(self):
@@ -227,7 +278,61 @@ class Responses(MiddlewareTest):
 
         app = self.shop(lambda: StreamingResponse(stuck()), self.protect, passing, url="/payments")
         await post(app, gone=True)
-        self.assertEqual(await post(app), (200, b"", True))
+        self.assertEqual((await post(app))[0], 409)
+
+    async def test_a_stream_that_a_broken_upload_has_cancelled_is_not_saved(self):
+        async def stuck():
+            yield b"a"
+            await asyncio.Event().wait()
+
+        app = self.shop(lambda: StreamingResponse(stuck()), self.protect, passing, url="/payments")
+        await post(app, bytes(MIB), more=True, gone=True)
+        self.assertEqual((await post(self.protect(responding(b"1")), bytes(MIB)))[0], 409)
+
+    async def leave(self, app, how):
+        """Sends a request whose caller is gone. Since ASGI 2.4, a server may report that by an exception from send."""
+        sent = asyncio.Queue()
+        if how == "send":
+            sent.put = mock.AsyncMock(side_effect=OSError)
+        headers = [(b"idempotency-key", b"k"), (b"accept-encoding", b"gzip")]
+        with contextlib.suppress(Exception):
+            await post(app, gone=True, sent=sent, headers=headers, asgi={"spec_version": "2.4" if how == "send" else "2.3"})
+
+    async def test_a_response_in_one_piece_outlives_its_caller_though_other_middleware_splits_it(self):
+        ours, gz = self.protect, GZipMiddleware
+        orders = [ours, gz], [gz, ours], [ours, gz, passing], [ours, passing, gz], [gz, passing, ours, passing]
+        large = random.Random(1).randbytes(300_000)
+        for (order, layers), how, body in self.cases(itertools.product(enumerate(orders), ("receive", "send"), (TEXT, large))):
+            with self.subTest(how, order=order, size=len(body)):
+                app = self.shop(returning(body), *layers, url="/payments")
+                await self.leave(app, how)
+                retry = await send(app, "/payments?amount=1")
+                if body is TEXT:
+                    self.assertEqual((summary(retry), retry.content), ((201, True), TEXT))
+                else:
+                    self.assertEqual((summary(retry), retry.json()["code"]), ((500, True), "value_not_kept"))
+
+    async def test_an_endless_stream_is_stopped_after_its_caller_has_left(self):
+        async def endless():
+            while True:
+                yield b"a"
+                await asyncio.sleep(0.01)
+
+        self.enterContext(mock.patch("syllecta._recorder.GRACE_SECONDS", 0.05))
+        for layers, how in self.cases(itertools.product(([], [passing]), ("receive", "send"))):
+            with self.subTest(how, layers=len(layers)):
+                app = self.shop(lambda: StreamingResponse(endless()), self.protect, *layers, url="/payments")
+                await asyncio.wait_for(self.leave(app, how), PATIENCE)
+                self.assertEqual((await post(app))[0], 409)
+
+    async def test_a_body_that_is_shorter_than_its_length_is_not_saved(self):
+        app = self.protect(responding(b"1", [(b"content-length", b"2")]))
+        self.assertEqual([(await post(app))[0] for _ in range(2)], [200, 409])
+
+    async def test_a_response_without_a_body_may_name_a_length(self):
+        for method, status in self.cases([("HEAD", 200), ("POST", 304)]):
+            app = self.protect(Response(status_code=status, headers={"content-length": "2"}), methods=[method])
+            self.assertEqual([summary(await send(app, method=method)) for _ in range(2)], [(status, False), (status, True)])
 
     async def test_mounted_twice(self):
         for layers in self.cases([[self.protect, self.protect], [self.protect, passing, lambda app: self.protect(app, scope="inner")]]):
@@ -253,7 +358,7 @@ class Responses(MiddlewareTest):
             self.assertEqual([summary(await send(app)) for _ in range(2)], [(200, False), (200, True)])
             self.assertEqual(self.runs, [(200, True)])
 
-    async def test_a_handler_s_own_error_releases_at_once(self):
+    async def test_the_error_of_a_handler_that_is_safe_to_repeat_releases_at_once(self):
         def busy():
             raise HTTPException(503)
 
@@ -268,24 +373,11 @@ class Responses(MiddlewareTest):
 
         orders = [], [passing], [Timeout().dispatching, passing], [Timeout().cancelling]
         for handler, layers in self.cases((handler, layers) for handler in (busy, gives_up, fails) for layers in orders):
-            app = self.protect(self.shop(handler, *layers), at_most_once=handler is not gives_up)
+            app = self.protect(self.shop(handler, *layers), at_most_once=False)
             self.assertEqual([(await send(app)).status_code // 100 for _ in range(2)], [5, 5])
 
-    async def test_at_most_once_sees_a_dropped_connection_behind_an_exception_handler(self):
-        def drops():
-            raise httpx.ReadError("")
-
-        def translates():
-            raise HTTPException(500) from ConnectionResetError()
-
-        for handler, status, retry in self.cases([(drops, 503, 409), (drops, 408, 409), (translates, 500, 409), (lambda: {}[0], 503, 503)]):
-            app = self.shop(handler, lambda app: self.protect(app, at_most_once=True))
-            for kind in httpx.HTTPError, KeyError:
-                app.add_exception_handler(kind, lambda *_, status=status: Response(status_code=status))
-            self.assertEqual([(await send(app)).status_code for _ in range(2)], [status, retry])
-
     async def test_at_most_once_around_the_application_sees_an_exception(self):
-        app = self.protect(self.shop(lambda: 1 / 0), at_most_once=True)
+        app = self.protect(self.shop(lambda: 1 / 0), release_statuses=[500])
         self.assertEqual([(await send(app)).status_code for _ in range(2)], [500, 409])
 
 
@@ -355,7 +447,7 @@ class Timeout:
 class Timeouts(MiddlewareTest):
     """Each order has its own key, and they run side by side, because each waits for leases."""
 
-    async def check(self, build, threaded, outcome):
+    async def check(self, build, threaded, outcome, options):
         timeout, proceed, locks = Timeout(), threading.Event(), []
         self.addCleanup(proceed.set)
 
@@ -380,7 +472,9 @@ class Timeouts(MiddlewareTest):
         def state():
             return self.record(locks[0].key)["state"]
 
-        app = build(timeout, in_thread if threaded else in_task, lambda app: self.protect(app, lease=3, principal=lambda _: str(timeout)))
+        user = uuid.uuid4().hex
+        options = {"lease": 3, "principal": lambda _: user, **options}
+        app = build(timeout, in_thread if threaded else in_task, lambda app: self.protect(app, **options))
         statuses = []
 
         async def server(scope, receive, send):
@@ -402,13 +496,15 @@ class Timeouts(MiddlewareTest):
         await until(lambda: state() != "locked")
         await first
         self.assertEqual(state(), "completed" if outcome == "saved" else "lapsed")
-        self.assertEqual(((await post(app))[::2], len(locks)), ((200, True), 1) if outcome == "saved" else ((200, False), 2))
+        after_a_crash = ((200, False), 2) if options.get("at_most_once") is False else ((409, False), 1)
+        self.assertEqual(((await post(app))[::2], len(locks)), ((200, True), 1) if outcome == "saved" else after_a_crash)
 
     async def check_all(self, builder, orders):
         checks = {
-            (order, threaded): self.check(builder(order.split()), threaded, outcomes[threaded])
+            (order, threaded, *options): self.check(builder(order.split()), threaded, outcomes[threaded], options)
             for order, outcomes in orders.items()
             for threaded in (False, True)
+            for options in ({}, {"at_most_once": False})
             if outcomes[threaded]
         }
         for case, error in zip(checks, await asyncio.gather(*checks.values(), return_exceptions=True), strict=True):

@@ -5,14 +5,10 @@ import contextvars
 import functools
 import os
 import pickle
-import socket
 import threading
-import urllib.request
 import warnings
 from unittest import mock
 
-import httpx
-import requests
 from cluster import PATIENCE, ClusterTest, eventually
 from syllecta import (
     AlreadyCompleted,
@@ -57,7 +53,7 @@ class Once(ClusterTest):
         for error, at_most_once, state in [
             (TimeoutError, False, "absent"),
             (TimeoutError, True, "locked"),
-            (KeyError, True, "absent"),
+            (KeyError, True, "locked"),
             (Final, False, "completed"),
             (SystemExit, False, "locked"),
         ]:
@@ -73,20 +69,6 @@ class Once(ClusterTest):
                     with self.assertRaisesRegex(error, "declined"):
                         await self.once(at_most_once=at_most_once)(function)()
                     self.assertState(state)
-
-    def test_a_timeout_of_a_library_keeps_the_lock(self):
-        def wrapped(url, timeout):
-            try:
-                urllib.request.urlopen(url, timeout=timeout)
-            except OSError:
-                raise RuntimeError("the bank timed out")
-
-        with socket.create_server(("127.0.0.1", 0)) as silent:
-            url = f"http://127.0.0.1:{silent.getsockname()[1]}"
-            for key, get in enumerate([requests.get, httpx.get, wrapped]):
-                with self.subTest(get.__module__):
-                    self.assertRaisesRegex(Exception, "timed out", self.once(key, at_most_once=True)(lambda: get(url, timeout=0.01)))
-                    self.assertState("locked", key)
 
     def test_a_coroutine_is_not_done_work(self):
         with self.assertRaisesRegex(OutcomeUnknown, "coroutine") as caught:

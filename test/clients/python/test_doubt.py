@@ -1,114 +1,13 @@
-"""Work that may have had its effect: which failures keep the key, and how reconcile settles it."""
+"""Work that may have had its effect: how reconcile settles it."""
 
 import asyncio
 import concurrent.futures
-import contextlib
-import functools
-import threading
-import urllib.request
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from unittest import mock
 
-import boto3
-import botocore.config
-import httpx
-import requests
-import stripe
-import urllib3
 from celery import Celery
-from celery.exceptions import SoftTimeLimitExceeded
 from cluster import PATIENCE, ClusterTest, eventually
-from starlette.exceptions import HTTPException
 from syllecta import DONE, NOTHING_HAPPENED, Final, current_lock
 from syllecta.celery import once_task
-
-
-class Bank(BaseHTTPRequestHandler):
-    """The path begins with the status, or with how the connection breaks."""
-
-    def do_POST(self):
-        self.rfile.read(int(self.headers["Content-Length"] or 0))
-        fault, body = self.path.split("/")[1], b'{"error":{"type":"card_error"}}'
-        if fault != "drop":
-            self.send_response_only(200 if fault == "cut" else int(fault))
-            self.send_header("Content-Length", len(body) + (fault == "cut"))
-            self.end_headers()
-            self.wfile.write(body)
-
-
-def with_stripe(url):
-    stripe.StripeClient("sk_test", base_addresses={"api": url}, max_network_retries=0).v1.payment_intents.create({"amount": 1})
-
-
-def with_boto(url):
-    config = botocore.config.Config(retries={"total_max_attempts": 1})
-    sqs = boto3.client("sqs", "eu-west-1", endpoint_url=url, aws_access_key_id="a", aws_secret_access_key="b", config=config)
-    with contextlib.closing(sqs):
-        sqs.list_queues()
-
-
-def chain(error, **links):
-    for name, link in links.items():
-        setattr(error, name, link)
-    return error
-
-
-class Failures(ClusterTest):
-    def state_after(self, work):
-        self.runs.append(work)
-        with contextlib.suppress(Exception):
-            self.client.once(self.scope, key=lambda: len(self.runs), at_most_once=True)(work)()
-        return self.record(len(self.runs))["state"]
-
-    def test_real_libraries(self):
-        bank = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), Bank))
-        threading.Thread(target=bank.serve_forever, args=[0.01]).start()
-        self.addCleanup(bank.shutdown)
-        client = self.enterContext(httpx.Client())
-        for name, post in {
-            "requests": lambda url: requests.post(url).raise_for_status(),
-            "httpx": lambda url: client.post(url).raise_for_status(),
-            "urllib": lambda url: urllib.request.urlopen(url, b"").read(),
-            "urllib3": lambda url: urllib3.request("POST", url),
-            "stripe": with_stripe,
-            "boto": with_boto,
-        }.items():
-            for fault, want in ("drop", "locked"), ("cut", "locked"), ("500", "locked"), ("408", "locked"), ("402", "absent"):
-                if name != "urllib3" or not fault.isdigit():  # it raises nothing for a status
-                    with self.subTest(name, fault=fault):
-                        self.assertEqual(self.state_after(functools.partial(post, f"http://127.0.0.1:{bank.server_port}/{fault}")), want)
-
-    def test_wrapped_errors(self):
-        circle = ValueError()
-        circle.__cause__ = chain(KeyError(), __cause__=circle)
-        for want, errors in {
-            "locked": [
-                chain(RuntimeError(), __cause__=KeyError(), __context__=BrokenPipeError()),
-                ExceptionGroup("both", [KeyError(), ExceptionGroup("inner", [EOFError()])]),
-                RuntimeError(ConnectionResetError()),
-                chain(RuntimeError(), original=asyncio.CancelledError()),
-                concurrent.futures.CancelledError(),
-                SoftTimeLimitExceeded(),
-                HTTPException(504),
-                PermissionError(13, "Permission denied"),
-            ],
-            "absent": [
-                circle,
-                ExceptionGroup("own", [KeyError()]),
-                HTTPException(500),
-                type("OrderCancelled", (Exception,), {})(),
-                PermissionError("not your order"),
-            ],
-        }.items():
-            for error in errors:
-                with self.subTest(repr(error)):
-                    self.assertEqual(self.state_after(mock.Mock(side_effect=error)), want)
-
-    def test_the_error_that_the_caller_handles_is_no_cause(self):
-        try:
-            raise ConnectionResetError
-        except OSError:
-            self.assertEqual(self.state_after(mock.Mock(side_effect=KeyError)), "absent")
 
 
 class Reconcile(ClusterTest):
@@ -156,6 +55,7 @@ class Reconcile(ClusterTest):
             ([Final], [ValueError, Final, Final]),
             ([KeyError, NOTHING_HAPPENED], [ValueError, KeyError, "charged", "charged"]),
             ([None, 0], [ValueError, TypeError, 0, 0]),
+            ([[], NOTHING_HAPPENED], [ValueError, TypeError, "charged", "charged"]),
             ([False, "found"], [ValueError, TypeError, "found", "found"]),
         ]
         asyncio.get_running_loop().set_default_executor(concurrent.futures.ThreadPoolExecutor(10))

@@ -9,7 +9,7 @@ from decimal import Decimal
 from uuid import UUID, uuid4
 
 from cluster import ClusterTest
-from syllecta import FingerprintMismatch, SyllectaError
+from syllecta import FingerprintMismatch
 from syllecta.testing import FakeSyllecta
 
 Currency = enum.Enum("Currency", {"EUR": "eur", "USD": "usd"}, type=str)
@@ -38,18 +38,18 @@ class Fingerprints(ClusterTest):
         first = pay(own)
         self.assertEqual(pay(own), first)
         self.assertRaises(FingerprintMismatch, pay, other)
-        saved = client.get(self.scope, key).fingerprint
-        self.assertEqual(saved.rpartition("#")[0] if at_most_once else saved, text)
+        self.assertEqual(client.get(self.scope, key).fingerprint, text)
 
     def test_an_equal_retry_gets_a_replay_and_a_different_one_a_mismatch(self):
         for client, at_most_once, case in itertools.product((self.client, FakeSyllecta()), (False, True), CASES):
             with self.subTest(client=type(client).__name__, at_most_once=at_most_once, case=case):
                 self.check(client, *case, at_most_once)
 
-    def test_false_values_count_with_at_most_once(self):
-        for case in (0, 1, "0"), (1, 0, "1"), (False, True, "False"), (True, False, "True"), (Decimal(1), Decimal(0), "1"):
-            with self.subTest(case):
-                self.check(self.client, *case, at_most_once=True)
+    def test_false_values_count(self):
+        cases = (0, 1, "0"), (1, 0, "1"), (False, True, "False"), (True, False, "True"), (Decimal(1), Decimal(0), "1"), ((), (1,), "()")
+        for at_most_once, case in itertools.product((False, True), cases):
+            with self.subTest(case, at_most_once=at_most_once):
+                self.check(self.client, *case, at_most_once)
 
     def test_an_enum_has_the_text_that_released_clients_send(self):
         self.check(self.client, Currency.EUR, Currency.USD, "eur", at_most_once=False)
@@ -57,15 +57,17 @@ class Fingerprints(ClusterTest):
         self.check(self.client, Currency.EUR, Currency.USD, "Currency.EUR", at_most_once=True)
         self.check(self.client, Cents.FEW, Cents.MANY, "Cents.FEW", at_most_once=True)
 
-    def test_true_counts_without_at_most_once(self):
-        self.check(self.client, True, 2, "True", at_most_once=False)
-
-    def test_zero_is_no_fingerprint_without_at_most_once_and_causes_a_warning(self):
-        pay = self.payer(self.client, "k")
-        with self.assertWarnsRegex(RuntimeWarning, "counts as no fingerprint"):
-            first = pay(0)
-        self.assertEqual(pay(1), first)
-        self.assertIsNone(self.client.get(self.scope, "k").fingerprint)
+    def test_the_results_that_released_clients_stored_still_match(self):
+        suffix = "#0123456789abcdef"
+        cases = (0, False, ""), (0, True, "0" + suffix), (Cents.FEW, True, "Cents.FEW" + suffix), ("a#b", True, "a#b" + suffix)
+        for client, (own, at_most_once, stored) in itertools.product((self.client, FakeSyllecta()), cases):
+            with self.subTest(stored, client=type(client).__name__):
+                key = uuid4()
+                client.claim(self.scope, key, fingerprint=stored).lock.complete("paid")
+                pay = self.payer(client, key, at_most_once=at_most_once)
+                self.assertEqual(pay(own), "paid")
+                if stored:
+                    self.assertRaises(FingerprintMismatch, pay, "a")
 
     def test_none_and_an_empty_string_match_every_record(self):
         for at_most_once in False, True:
@@ -75,15 +77,12 @@ class Fingerprints(ClusterTest):
                 self.assertEqual([pay(None), pay("")], [first, first])
                 self.assertEqual(caught, [])
 
-    def test_an_object_whose_text_hides_its_content_gets_no_replay(self):
+    def test_an_object_whose_text_hides_its_content_is_rejected_before_the_claim(self):
         digest = hashlib.sha256(b"first")
-        self.assertRaises((TypeError, SyllectaError), self.payer(self.client, "plain"), digest)
-        pay = self.payer(self.client, "k", at_most_once=True)
-        with self.assertWarnsRegex(RuntimeWarning, "even an equal retry gets a mismatch"):
-            pay(digest)
-        digest.update(b"second")
-        with self.assertWarns(RuntimeWarning):
-            self.assertRaises(FingerprintMismatch, pay, digest)
+        for at_most_once, given in itertools.product((False, True), (digest, [1, digest], {"a": digest}, {1, 2})):
+            with self.subTest(given, at_most_once=at_most_once):
+                self.assertRaisesRegex(TypeError, "return a string", self.payer(self.client, "k", at_most_once=at_most_once), given)
+                self.assertState("absent")
 
     async def test_claims_and_coroutines(self):
         async def work(_):

@@ -86,10 +86,28 @@ class FailingHandlers(unittest.TestCase):
 
         for framework, outside in (django, True), (FastAPI, True), (FastAPI, False), (Starlette, True), (Starlette, False):
             raised = (django.http.Http404, [404] * 3) if framework is django else (HTTPException(402), [402] * 3)
-            for failure, want in (402, [402] * 3), raised, (RuntimeError, [500, 201, 201]):
+            for failure, want in (402, [402] * 3), raised, (RuntimeError, [500, 409, 409]):
                 with self.subTest(framework.__name__, outside=outside, failure=failure):
                     handler.side_effect, app = [failure, 201], protected(framework, outside)
                     self.assertEqual([post(app) for _ in want], want)
+
+    def test_in_django_only_a_returned_status_frees_the_key(self) -> None:
+        def marked() -> HttpResponse:
+            response = HttpResponse(status=429)
+            response.exception = True  # as Django REST framework does for an exception that it has caught
+            return response
+
+        cases = {
+            "a returned 429": (lambda: HttpResponse(status=429), [429, 429]),
+            "a returned 500": (lambda: HttpResponse(status=500), [500, 500]),
+            "a caught exception": (marked, [429, 409]),
+            "an uncaught exception": (lambda: 1 / 0, [500, 409]),
+        }
+        for name, (respond, want) in cases.items():
+            with self.subTest(name):
+                site = django_with(lambda _, order_id, respond=respond: respond())
+                app = IdempotencyMiddleware(site, FakeSyllecta(), scope="http", principal=lambda _: "ann", release_statuses=[500])
+                self.assertEqual([post(app), post(app)], want)
 
 
 class Shop(unittest.TestCase):

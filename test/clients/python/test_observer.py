@@ -88,7 +88,7 @@ class Observed(ClusterTest):
         self.assertEqual(self.outcomes(), ["ran", "replayed", "refused"])
 
     async def test_a_blocked_key_is_logged_with_its_owner(self):
-        app = self.protect(500, at_most_once=True, release_statuses=[], lease=2)
+        app = self.protect(500, lease=2)
         with self.assertLogs("syllecta") as logs:
             await send(app)
             key = self.seen[0].key
@@ -100,7 +100,7 @@ class Observed(ClusterTest):
         self.assertEqual(len(logs.output), 2)
         for line in logs.output:
             self.assertIn(key, line)
-            self.assertIn(self.client.get(self.scope, key).owner, line)
+        self.assertIn(self.client.get(self.scope, key).owner, logs.output[0])
 
 
 class OpenTelemetry(ClusterTest):

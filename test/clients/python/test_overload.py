@@ -17,13 +17,12 @@ from syllecta.asgi import IdempotencyMiddleware
 
 Fields = dict[str, Any]
 
-GRANTED = {"locked": True, "token": "t", "fence": 1, "leaseMs": 0}
+GRANTED = {"locked": True, "token": "t", "fence": 1, "leaseMs": 0, "atMostOnce": True}
 IN_PROGRESS = {"locked": False, "retryAfterMs": 1000}
 BUSY = {"status": 503, "code": "busy", "retryAfterMs": 1000}
 KINDS = {
     ("POST", "/v1/record"): "claim",
     ("PUT", "/v1/record"): "save",
-    ("GET", "/v1/record"): "read",
     ("POST", "/v1/record/release"): "release",
 }
 LOG_BYTES_PER_SECOND = 256_000
@@ -209,18 +208,18 @@ class Overload(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(self.log.keys("claim"), ["0", "1", "1"])
 
     async def withdrawn_after(self, first: Fields | None) -> set[str]:
-        """Lets two claims get first, and then busy. Returns the keys that the client reads to withdraw them."""
+        """Lets two claims get first, and then busy. Returns the keys that the client withdraws."""
 
         def script(kind: str, fields: Fields) -> Fields | None:
             if kind != "claim":
-                return {"state": "absent"}
+                return {"ok": True}
             return first if len(self.log.requests) <= 2 else BUSY
 
         self.log.script = script
         self.start(2)
         self.assertEqual([error.code for error in await self.errors()], ["busy", "busy"])
         await self.turn(self.client.aflush())
-        return set(self.log.keys("read"))
+        return set(self.log.keys("release"))
 
     async def test_a_claim_that_only_got_busy_is_not_withdrawn(self) -> None:
         self.assertEqual(await self.withdrawn_after(BUSY), set())

@@ -4,12 +4,12 @@ import asyncio
 import atexit
 import base64
 import contextlib
+import itertools
 import json
 import os
 import socket
 import threading
 import time
-import warnings
 from collections.abc import Callable
 from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -44,7 +44,7 @@ class Gateway(ClusterTest):
             def do_POST(self) -> None:
                 content = self.rfile.read(int(self.headers["Content-Length"] or 0))
 
-                def forward() -> Reply:
+                def forward(content: bytes = content) -> Reply:
                     headers = {"Authorization": self.headers["Authorization"] or "none", "Content-Type": "application/json"}
                     response = upstream.request(self.command, self.path, content=content, headers=headers)
                     return response.status_code, response.content
@@ -64,7 +64,7 @@ class Gateway(ClusterTest):
         self.addCleanup(server.shutdown)
         self.port = server.server_port
         self.near = self.enterContext(Syllecta(f"http://127.0.0.1:{self.port}", timeout=PATIENCE))
-        for name in "_withdrawal.FIRST_LOOK", "_withdrawal.SECOND_LOOK", "_reports.BACKOFF", "_lock.REPORT_DELAY":
+        for name in "_withdrawal.FIRST_DELAY", "_withdrawal.SECOND_DELAY", "_reports.BACKOFF", "_lock.REPORT_DELAY":
             self.enterContext(mock.patch(f"syllecta.{name}_SECONDS", 0.02))
 
     def outage(self, *kinds: str, applied: bool = False) -> None:
@@ -162,7 +162,8 @@ class Reconciling(Gateway):
             self.runs.append(current_lock().earlier_attempt_at)
             return NOTHING_HAPPENED
 
-        work = self.near.once(self.scope, key=lambda: "k", wait=PATIENCE, reconcile=reconcile)(mock.Mock(side_effect=[KeyError] * 2 + [1]))
+        once = self.near.once(self.scope, key=lambda: "k", wait=PATIENCE, reconcile=reconcile, ambiguous_lease=1)
+        work = once(mock.Mock(side_effect=[KeyError] * 2 + [1]))
         self.assertRaises(KeyError, work)
         self.assertRaises(KeyError, work)
         work()
@@ -192,15 +193,85 @@ class Reconciling(Gateway):
         self.fault = lambda request: FORBIDDEN if request.kind == "read" else None
         await asyncio.gather(*(case(bool(n & 1), bool(n & 2), bool(n & 4)) for n in range(8)))
 
-    def test_an_empty_search_is_saved_with_a_warning(self) -> None:
+    def test_an_empty_search_is_an_error(self) -> None:
         findings = [[], {}, (), set(), "", 0, [0]]
         for key in range(len(findings)):
             self.client.claim(self.scope, key, lease=1)
-        for key, found in enumerate(findings):
-            with warnings.catch_warnings(record=True, action="always") as caught:
-                self.client.once(self.scope, key=str, wait=PATIENCE, reconcile=findings.__getitem__)(self.fail)(key)
-            self.assertEqual(any("return NOTHING_HAPPENED" in str(each.message) for each in caught), key < 4, found)
-            self.assertState("completed", key)
+        work = self.client.once(self.scope, key=str, wait=PATIENCE, reconcile=findings.__getitem__)(self.fail)
+        for key in range(4):
+            self.assertRaisesRegex(TypeError, "return NOTHING_HAPPENED", work, key)
+            self.assertState("locked", key)
+        self.assertEqual([work(key) for key in range(4, 7)], findings[4:])
+
+
+class Protected(Gateway):
+    MODES: tuple[dict[str, Any], ...] = ({"at_most_once": True}, {"reconcile": lambda _: NOTHING_HAPPENED})
+
+    def ignore_the_fields(self, request: SimpleNamespace) -> Reply | None:
+        """Responds as a node of 0.16.0 does."""
+        if request.kind == "release" and "token" not in request.fields:
+            return 400, b'{"code":"missing_field"}'
+        known = {name: value for name, value in request.fields.items() if name not in ("atMostOnce", "reconcile")}
+        return request.forward(json.dumps(known).encode()) if request.kind == "claim" else None
+
+    def reject_the_fields(self, request: SimpleNamespace) -> Reply | None:
+        """Responds as a cluster below feature level 17 does."""
+        is_new = request.fields.keys() & {"atMostOnce", "reconcile"}
+        return (409, b'{"code":"upgrade_pending","detail":"upgrade all nodes"}') if is_new else None
+
+    def test_a_crash_blocks_every_caller_without_reconcile(self) -> None:
+        for key, options in enumerate(self.MODES):
+            crash = self.client.once(self.scope, key=str, lease=1, **options)(mock.Mock(side_effect=SystemExit))
+            self.assertRaises(SystemExit, crash, key)
+        for key in range(len(self.MODES)):
+            for at_most_once in False, True:
+                work = self.near.once(self.scope, key=str, wait=PATIENCE, at_most_once=at_most_once)(self.fail)
+                self.assertRaises(OutcomeUnknown, work, key)
+            self.assertEqual(self.near.once(self.scope, key=str, reconcile=lambda _: "found")(self.fail)(key), "found")
+        self.assertNotIn("read", [request.kind for request in self.requests])
+
+    def test_a_claim_whose_response_was_lost_for_a_whole_lease_does_not_block_its_own_caller(self) -> None:
+        def lose_the_response(request: SimpleNamespace) -> Reply:
+            self.mend()
+            request.forward()
+            self.lapse()
+            return 504, b""
+
+        self.fault = lose_the_response
+        self.enterContext(mock.patch("syllecta._node.SILENCE_SECONDS", PATIENCE))
+        lock = self.near.claim(self.scope, "k", lease=1, at_most_once=True).lock
+        self.assertTrue(self.near.flush(PATIENCE))
+        self.assertEqual(self.record()["fence"], lock.fence)  # the withdrawal has spared the new lock
+
+    def test_a_repeated_claim_leaves_the_block_of_another_owner(self) -> None:
+        self.client.claim(self.scope, "k", lease=1, at_most_once=True)
+        self.lapse()
+        self.fault = lambda _: (504, b"") if len(self.requests) == 1 else None
+        self.assertRaises(OutcomeUnknown, self.near.claim, self.scope, "k", at_most_once=True)
+        self.assertTrue(self.near.flush(PATIENCE))
+        self.assertState("lapsed")
+
+    def test_an_older_cluster_runs_no_protected_work_and_keeps_no_lock(self) -> None:
+        for self.fault, options in itertools.product((self.ignore_the_fields, self.reject_the_fields), self.MODES):
+            with self.subTest(self.fault.__name__, options=options):
+                with self.assertRaisesRegex(syllecta.SyllectaError, "upgrade all nodes") as caught:
+                    self.near.once(self.scope, key=str, **options)(self.fail)("k")
+                self.assertEqual(caught.exception.code, "upgrade_pending")
+                self.assertState("absent")
+
+    def test_an_older_cluster_keeps_the_doubt_of_an_earlier_holder(self) -> None:
+        self.client.claim(self.scope, "k", lease=1)
+        self.lapse()
+        self.fault = self.ignore_the_fields
+        self.assertRaisesRegex(syllecta.SyllectaError, "upgrade", self.near.claim, self.scope, "k", lease=0, at_most_once=True)
+        self.lapse()
+
+    async def test_with_an_older_cluster_the_middleware_runs_its_handler_only_with_fail_open(self) -> None:
+        for self.fault, fail_open in itertools.product((self.ignore_the_fields, self.reject_the_fields), (False, True)):
+            with self.subTest(self.fault.__name__, fail_open=fail_open), self.assertLogs("syllecta") as logs:
+                app = IdempotencyMiddleware(sending(b"paid"), self.near, scope=self.scope, principal=lambda _: "ann", fail_open=fail_open)
+                self.assertIn(b"paid" if fail_open else b'"status":503', (await post(app))[1])
+                self.assertIn("upgrade all nodes", logs.output[0])
 
 
 class Background(Gateway):
@@ -251,35 +322,31 @@ class Background(Gateway):
         self.assertEqual([self.record(key)["state"] for key in range(3)], ["completed", "completed", "locked"])
 
     def test_a_claim_without_a_response_is_withdrawn(self) -> None:
-        cases = {"live": {}, "lapsed": {"lease": 1}, "unique": {"lease": 1, "at_most_once": True}, "taken over": {}}
-        for reads in True, False:
-            self.client.claim(self.scope, f"taken over {reads}", lease=1)
-        clients = {reads: self.enterContext(Syllecta(f"http://127.0.0.1:{self.port}", timeout=PATIENCE)) for reads in (True, False)}
-        self.lapse("taken over False")
-        self.outage("claim", "read", applied=True)
-        with mock.patch("syllecta._withdrawal.FIRST_LOOK_SECONDS", 1.2):  # the short leases lapse meanwhile
-            for reads, client in clients.items():
-                for name, options in cases.items():
-                    self.assertRaises(Unavailable, client.claim, self.scope, f"{name} {reads}", **options)
-        self.lapse("unique False")
-        self.fault = lambda request: FORBIDDEN if request.kind == "read" and "False" in request.path else None
-        for reads, client in clients.items():
-            self.assertTrue(client.flush(PATIENCE))
-            free = [name for name in cases if self.record(f"{name} {reads}")["state"] == "absent"]
-            self.assertEqual(free, ["live", "lapsed", "unique"] if reads else ["unique"])
-        self.assertLessEqual(self.record("taken over True").get("leaseRemainingMs", 0), 1000)
+        cases = {"live": {}, "lapsed": {"lease": 1}, "blocked": {"lease": 1, "at_most_once": True}, "taken over": {}}
+        self.client.claim(self.scope, "taken over", lease=1)
+        self.lapse("taken over")
+        self.outage("claim", applied=True)
+        lose_the_response = self.fault
+        self.fault = lambda request: (504, b"") if request.kind == "release" else lose_the_response(request)
+        for key, options in cases.items():
+            self.assertRaises(Unavailable, self.near.claim, self.scope, key, **options)
+        self.lapse("lapsed")
+        self.lapse("blocked")
+        self.mend()
+        self.assertTrue(self.near.flush(PATIENCE))
+        self.assertEqual([self.record(key)["state"] for key in cases], ["absent", "absent", "absent", "lapsed"])
 
     def test_a_claim_that_arrives_late_is_withdrawn(self) -> None:
-        def deliver_after_the_first_look(request: SimpleNamespace) -> Reply | None:
+        def deliver_after_the_first_release(request: SimpleNamespace) -> Reply | None:
             if request.kind == "claim":
                 return 504, b""
             self.mend()
-            absent = request.forward()
+            released = request.forward()
             self.runs.append(json.loads(self.requests[0].forward()[1])["locked"])
-            return absent
+            return released
 
         self.outage()
-        self.fault = deliver_after_the_first_look
+        self.fault = deliver_after_the_first_release
         self.assertRaises(Unavailable, self.near.claim, self.scope, "k")
         self.assertTrue(self.near.flush(PATIENCE))
         self.assertEqual((self.runs, self.record()["state"]), ([True], "absent"))
@@ -296,15 +363,15 @@ class Background(Gateway):
 
         self.fault = respond_late
         self.enterContext(mock.patch("syllecta._node.SILENCE_SECONDS", PATIENCE))
-        with mock.patch("syllecta._withdrawal.FIRST_LOOK_SECONDS", 0):
-            self.assertIsNone(self.near.claim(self.scope, "k", lease=1, at_most_once=True).lock)
+        with mock.patch("syllecta._withdrawal.FIRST_DELAY_SECONDS", 0):
+            self.assertIsNone(self.near.claim(self.scope, "k", lease=1).lock)
         self.assertTrue(self.near.flush(PATIENCE))
         self.assertState("absent")
 
     def test_a_claim_whose_responses_are_lost_for_several_leases_is_withdrawn(self) -> None:
         def lose_the_response(request: SimpleNamespace) -> Reply | None:
             if request.kind != "claim" or len(self.requests) > 2:
-                return FORBIDDEN if request.kind == "read" else None
+                return None
             request.forward()
             self.lapse()
             self.extra_header = b"Retry-After: 900\r\n" * (len(self.requests) == 2)
@@ -357,21 +424,15 @@ class Background(Gateway):
         assert lock
         lock.release()
         self.assertTrue(self.near.flush(PATIENCE))
-        self.assertNotIn("read", [request.kind for request in self.requests])
+        self.assertEqual([request.kind for request in self.requests], ["claim", "release"])
 
-    def test_a_withdrawal_gives_up_a_lock_that_outlives_five_releases(self) -> None:
-        def ignore_releases(request: SimpleNamespace) -> Reply | None:
-            if len(self.requests) == 1:
-                self.extra_header = b"Retry-After: 900\r\n"
-                return request.forward() and (504, b"")
-            return (200, b'{"ok":true}') if request.kind == "release" else None
-
-        self.fault = ignore_releases
-        self.enterContext(mock.patch("syllecta._node.SILENCE_SECONDS", PATIENCE))
-        self.enterContext(mock.patch("syllecta._withdrawal.SECOND_LOOK_SECONDS", 0))
+    def test_a_withdrawal_is_two_releases_by_owner(self) -> None:
+        self.outage("claim", applied=True)
         self.assertRaises(Unavailable, self.near.claim, self.scope, "k")
         self.assertTrue(self.near.flush(PATIENCE))
-        self.assertEqual([request.kind for request in self.requests].count("release"), 5)
+        by_owner = {"scope": self.scope, "key": "k", "owner": self.requests[0].fields["owner"]}
+        others = [(request.kind, request.fields) for request in self.requests if request.kind != "claim"]
+        self.assertEqual(others, [("release", by_owner)] * 2)
 
     def test_an_unused_lock_keeps_the_doubt_of_a_holder_without_a_fingerprint(self) -> None:
         def fail_after_the_grant(request: SimpleNamespace) -> Reply:
@@ -389,7 +450,7 @@ class Background(Gateway):
 
     async def test_fail_open_leaves_the_key_of_a_handler_that_ran(self) -> None:
         self.outage("claim", applied=True)
-        options = {"scope": self.scope, "principal": lambda _: "ann", "at_most_once": True, "fail_open": True}
+        options = {"scope": self.scope, "principal": lambda _: "ann", "fail_open": True}
         app = IdempotencyMiddleware(sending(b"receipt"), self.near, **options)
         with self.assertLogs("syllecta"):
             self.assertEqual((await post(app))[1], b"receipt")
@@ -469,11 +530,14 @@ class Replays(ClusterTest):
             headers, _ = await self.replay(sending(b"1", [*sent.items(), (b"syllecta-bytes", b"x-name=" + base64.b64encode(b"no"))]))
             self.assertEqual({name: value for name, value in headers.items() if name.startswith((b"x-", b"syllecta"))}, sent)
 
-    async def test_a_stream_that_broke_off_is_not_whole_though_a_middleware_has_closed_it(self) -> None:
-        for layers in range(4):
-            for breaks in True, False:
+    async def test_a_stream_that_broke_off_is_not_saved_though_a_middleware_has_closed_it(self) -> None:
+        for layers, breaks in itertools.product(range(4), (True, False)):
+            with self.subTest(layers=layers, breaks=breaks):
                 app = sending(b"part", breaks=breaks)
                 for _ in range(layers):
                     app = BaseHTTPMiddleware(app, lambda request, call_next: call_next(request))
-                headers, body = await self.replay(app)
-                self.assertEqual((b"idempotent-body-omitted" in headers, body), (breaks, b"" if breaks else b"part"), layers)
+                protected = IdempotencyMiddleware(app, self.client, scope=f"{self.scope}-{layers}-{breaks}", principal=lambda _: "ann")
+                await post(protected)
+                headers, body = await post(protected)
+                self.assertEqual(b"idempotent-replayed" in headers, not breaks)
+                self.assertIn(b'"code":"in_progress"' if breaks else b"part", body)

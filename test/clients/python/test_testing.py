@@ -84,8 +84,8 @@ class Fake(unittest.TestCase):
                         self.assertRaises(OutcomeUnknown, pay)
                     self.assertEqual(shop.charges, charges)
 
-    def test_a_retry_after_an_error_in_another_thread_reconciles_at_once(self) -> None:
-        shop = Shop(reconciles=True)
+    def test_a_retry_after_an_error_in_another_thread_reconciles_without_sleeping(self) -> None:
+        shop = Shop(reconciles=True, wait=61)
         with ThreadPoolExecutor(1) as pool:
             self.assertRaises(ZeroDivisionError, pool.submit(shop.pay, lambda: shop.charge() / 0).result)
             self.assertEqual((shop.pay(), shop.charges), (1, 1))
@@ -122,11 +122,12 @@ class Fake(unittest.TestCase):
             self.assertRaisesRegex(syllecta.FingerprintMismatch, "set reconcile_others", pay, "amex")
             fake.advance(60)
 
-    def test_a_key_that_a_parse_error_has_blocked_names_the_remedy(self) -> None:
+    def test_a_blocked_key_names_the_remedy_even_to_a_plain_caller(self) -> None:
         shop = Shop(at_most_once=True)
         self.assertRaises(ValueError, shop.pay, lambda: json.loads("{x"))
         shop.fake.advance(60)
-        self.assertRaisesRegex(OutcomeUnknown, "parse before once, or name that error in safe_errors", shop.pay)
+        self.assertRaisesRegex(OutcomeUnknown, "pay/1 .* complete or delete the record", shop.pay)
+        self.assertRaises(OutcomeUnknown, shop.fake.claim, "pay", 1)
 
     def test_real_waits_outlast_a_holder_that_seems_idle(self) -> None:
         async def race(shop: Shop, work_seconds: float) -> Any:
