@@ -18,6 +18,9 @@ type modelControl struct {
 	links    map[string]int64                  // when the used ones end
 	sessions map[string]keptSession            // the admin's
 	audits   int                               // entries of the audit log
+	released int                               // locks that ReleaseLapsed has removed
+	// dateOf is the machine's conversion of a past time, because the model keeps no earlier offsets of the wall clocks.
+	dateOf func(clockMs int64) int64
 }
 
 func newModelControl() modelControl {
@@ -42,7 +45,7 @@ func (o *model) change(cmd Command) Result {
 
 // audited writes out all that the audit log tells changes of.
 func (o *model) audited() string {
-	return fmt.Sprint(o.directory(), o.control.links, o.control.sessions, o.deletions.begun, len(o.deletions.ended))
+	return fmt.Sprint(o.directory(), o.control.links, o.control.sessions, o.deletions.begun, len(o.deletions.ended), o.control.released)
 }
 
 func (o *model) changeUnseen(cmd Command) Result {
@@ -76,6 +79,8 @@ func (o *model) changeUnseen(cmd Command) Result {
 		return o.deleteRecords(c)
 	case DeletionStep:
 		return o.deletionStep(c)
+	case ReleaseLapsed:
+		return o.releaseLapsed(c)
 	}
 	panic("the model does not know this command")
 }
@@ -371,7 +376,7 @@ func (tr *trial) nextControlCommand(pick func(n int) int, tenant TenantID) Comma
 	plan := []string{"", "p", "q", "unlimited", "starter"}[pick(5)]
 	key := []string{"ka", "kb"}[pick(2)]
 	named := cmp.Or(plan, "p")
-	switch pick(13) {
+	switch pick(16) {
 	case 0, 1:
 		return PutPlan{Plan{Name: named, MonthlyClaims: int64(pick(5)), MaxBodyBytes: int64(pick(2)), MaxStoredBytes: int64(pick(3)) * 131}}
 	case 2:
@@ -394,6 +399,8 @@ func (tr *trial) nextControlCommand(pick func(n int) int, tenant TenantID) Comma
 			return PutSession{Session{ID: []string{"la", "lb", "lc"}[pick(3)], State: LinkMade + SessionState(pick(3)), EndsAtMs: 1}}
 		}
 		return UseLink{ID: []string{"la", "lb", "lc"}[pick(3)], EndsAtMs: tr.model.wall() + int64(pick(4))*30_000}
+	case 11, 12, 13:
+		return tr.nextReleaseLapsed(pick, tenant)
 	default:
 		return RaiseFeatureLevel{Level: laterLevel, Version: "v3"}
 	}

@@ -70,6 +70,7 @@ func newTrial(hashMask uint64) *trial {
 		},
 	}
 	tr.m.hasher.Mask = hashMask
+	tr.model.control.dateOf = func(clockMs int64) int64 { return tr.m.directory.DateMs(clockMs) }
 	for i, limit := range []int64{0, 4} {
 		t := Tenant{
 			ID: TenantID(i + 1), PublicID: fmt.Sprint("ten_", i), Slug: fmt.Sprint(i), MonthlyClaims: limit,
