@@ -128,6 +128,7 @@ func useRecordsOfOthers(t *testing.T, c *goclient.Client) {
 	}
 	apitest.Must[types.Deleted](t)(c.DeleteRecord(ctx, types.RecordName{Scope: "s", Key: "other"}))
 	apitest.Must[types.LockList](t)(c.Locks(ctx, types.LockQuery{}))
+	apitest.Must[types.ReleasedLocks](t)(c.ReleaseLapsedLocks(ctx, types.LapsedLocks{Scope: "s"}))
 	apitest.Must[types.Deletion](t)(c.Deletion(ctx, apitest.Must[types.Deletion](t)(c.DeleteRecords(ctx, types.NewDeletion{Scope: "s", Prefix: "none"})).ID))
 }
 

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apidoc"
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/api/webhook"
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
@@ -121,6 +123,10 @@ func makeOtherExamples(t *testing.T) (made []apidoc.Example) {
 	send("DELETE", "/v1/record?scope=orders&key=order-3002", "")
 	apitest.Call(t, s, "PUT", "/v1/record", `{"scope":"orders","key":"order-3002"}`, apitest.AsTenant(key))
 	send("GET", "/v1/scopes", "")
+	lapsing := fsm.RecordID{Tenant: 1, Scope: "orders", Key: "order-3003"}
+	lock := n.Apply(fsm.Claim{ID: lapsing, Owner: "r:1", LeaseMs: fsm.MinLeaseMs, TTLMs: 60_000})[0]
+	send("POST", "/v1/releases", fmt.Sprintf(`{"scope":"orders","locks":[{"key":"order-3003","fence":%d,"leaseEndsAt":"%s"}]}`,
+		lock.Fence, types.TimeOf(lock.LeaseEndMs)))
 
 	source := "/v1/sources/" + field(send("POST", "/v1/sources",
 		`{"provider":"stripe","secrets":["whsec_aSampleOfASecret"],"callbackUrl":"https://shop.example/hooks"}`), "id")

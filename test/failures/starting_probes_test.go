@@ -124,6 +124,7 @@ var bodies = map[string]string{
 	"POST batch":        `{"operations":[{"claim":{"scope":"s","key":"saved","ttlSeconds":3600}}]}`,
 	"POST renew":        `{"scope":"s","key":"absent","token":"` + strings.Repeat("1", 32) + `"}`,
 	"POST release":      `{"scope":"s","key":"absent","token":"` + strings.Repeat("1", 32) + `"}`,
+	"POST releases":     `{"scope":"s","locks":[]}`,
 	"POST deletions":    `{"scope":"s","all":true,"dryRun":true}`,
 	"POST tenants":      `{"slug":"late"}`,
 	"POST setup":        `{"dryRun":true,"tenant":"late","settings":{}}`,

@@ -344,6 +344,8 @@ func adminRows() []request {
 			`{"expiresAt":"2020-01-01T00:00:00Z"}`, `{"expiresAt":"01/02/2999"}`, `{"expiresAt":32503680000}`),
 		post(tenants+"/fixture/keys", 400, "invalid_json", `{"name":`, `7`),
 		post(tenants+"/fixture/keys", 400, "unknown_field", `{"scope":["records:read"]}`, `{"expires":null}`),
+		post(tenants+"/fixture/releases", 400, "missing_field", `{"scope":"s"}`, `{"locks":[]}`, `{"scope":"s","locks":[{"key":"k"}]}`),
+		post(tenants+"/fixture/releases", 400, "invalid_field", `{"scope":"s","locks":["k"]}`, `{"scope":"s","locks":[null]}`),
 		post(tenants+"/fixture/deletions", 400, "missing_field", `{"scope":"s"}`, `{"prefix":"k"}`),
 		post(tenants+"/fixture/deletions", 400, "invalid_field", `{"scope":"s","prefix":"k","all":true}`, `{"scope":"\u0001webhook/1","all":true}`),
 		post("/v1/admin/leader", 400, "unknown_field", `{"node":"n1"}`),

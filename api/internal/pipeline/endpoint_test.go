@@ -37,6 +37,7 @@ func TestOutcomes(t *testing.T) {
 		{"GET", record + "?scope=s&key=k", "", "locked"},
 		{"GET", "/v1/records", "", "records"},
 		{"GET", "/v1/scopes", "", "scopes"},
+		{"POST", "/v1/releases", `{"scope":"s","locks":[]}`, "locks_released"},
 		{"POST", record + "/renew", held, "renewed"},
 		{"POST", record + "/release", held, "released"},
 		{"POST", record + "/renew", held, "lock_lost"},
