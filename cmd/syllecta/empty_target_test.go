@@ -36,6 +36,7 @@ func TestDestructiveCommandsRejectAnEmptyTarget(t *testing.T) {
 		"tenant delete shop --yes":                 ofCluster,
 		"plan delete gold":                         ofCluster,
 		"record erase orders --all --yes":          ofTenant,
+		"record release orders --yes":              ofTenant,
 		"record delete orders order-1":             ofTenant,
 		"events erase --type * --yes":              ofTenant,
 		"source delete stripe":                     ofTenant,

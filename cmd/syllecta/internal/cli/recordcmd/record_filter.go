@@ -30,10 +30,7 @@ func addRecordFilter(cmd *cobra.Command, query *types.LockQuery) {
 // --state. With --status the default is "completed", because only a saved result has a status. With the other filters it is
 // "any".
 func checkRecordFilter(cmd *cobra.Command, query *types.LockQuery) error {
-	now := time.Now().UTC().Truncate(time.Millisecond)
-	sinceErr := cli.ReadPeriodEnd(cmd, "since", &query.Since, now)
-	untilErr := cli.ReadPeriodEnd(cmd, "until", &query.Until, now)
-	if err := cmp.Or(sinceErr, untilErr); err != nil {
+	if err := readPeriod(cmd, query); err != nil {
 		return err
 	}
 	switch {
@@ -46,6 +43,14 @@ func checkRecordFilter(cmd *cobra.Command, query *types.LockQuery) error {
 		query.State = "any"
 	}
 	return nil
+}
+
+// readPeriod converts --since and --until to the form that the API expects.
+func readPeriod(cmd *cobra.Command, query *types.LockQuery) error {
+	now := time.Now().UTC().Truncate(time.Millisecond)
+	sinceErr := cli.ReadPeriodEnd(cmd, "since", &query.Since, now)
+	untilErr := cli.ReadPeriodEnd(cmd, "until", &query.Until, now)
+	return cmp.Or(sinceErr, untilErr)
 }
 
 // listRecords fetches the records for one table. It skips empty pages, because an empty table would suggest that there are
