@@ -128,6 +128,10 @@ func sentenceOf(e *types.AuditEntry, tenant string) (_ change, stated []string) 
 		return change{Text: "Saved the result of record", Name: after["scope"] + " / " + after["key"], Rest: of}, []string{"scope", "key"}
 	case "record.delete":
 		return change{Text: "Deleted record", Name: before["scope"] + " / " + before["key"], Rest: of}, []string{"scope", "key"}
+	case "records.release":
+		n, _ := strconv.ParseInt(after["locks"], 10, 64)
+		return change{Text: "Released " + count(n, "lapsed lock", "lapsed locks") + " in scope", Name: after["scope"], Rest: of},
+			[]string{"scope", "locks"}
 
 	case "link.create":
 		return change{Text: "Created sign-in link", Name: name, Rest: of}, []string{"name"}

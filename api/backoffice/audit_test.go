@@ -34,6 +34,8 @@ func TestWordsAboutChanges(t *testing.T) {
 		{entry("event.forget", "evt_1", "", "events", "", "1"), change{"Allowed a resend of event", "evt_1", "of shop", ""}},
 		{entry("event.ignore", "evt_1", "", "events", "", "12"), change{"Ignored", "12 events", "of shop", ""}},
 		{entry("record.delete", "ten_1", "shop", "scope", "orders", "", "key", "7", ""), change{"Deleted record", "orders / 7", "of shop", ""}},
+		{entry("records.release", "ten_1", "shop", "scope", "", "orders", "locks", "", "12"),
+			change{"Released 12 lapsed locks in scope", "orders", "of shop", ""}},
 		{entry("plan.put", "gold", "", "monthlyClaims", "1", "2"), change{"Changed plan", "gold", "", "monthlyClaims: 1 → 2"}},
 		{entry("member.admit", "node0", "", "admittedAt", "", "now"), change{"Added node", "node0", "", ""}},
 		{entry("member.retire", "node0", "", "retiredAt", "", "now"), change{"Removed node", "node0", "", ""}},
@@ -65,7 +67,7 @@ func TestNoSentenceHidesAChange(t *testing.T) {
 	for _, action := range []string{
 		"tenant.create", "tenant.update", "tenant.data-key", "tenant.delete", "key.create", "key.revoke",
 		"source.create", "source.update", "source.delete", "destination.create", "destination.update", "destination.delete", "destination.test",
-		"event.replay", "event.ignore", "event.erase", "event.forget", "record.complete", "record.delete", "records.delete",
+		"event.replay", "event.ignore", "event.erase", "event.forget", "record.complete", "record.delete", "records.delete", "records.release",
 		"link.create", "link.revoke", "link.use", "plan.put", "plan.delete", "member.add", "member.remove",
 		"cluster.restore", "cluster.recover", "cluster.hold-deliveries", "cluster.release-deliveries", "cluster.raise-feature-level",
 	} {
