@@ -160,7 +160,12 @@ func settleRecords(s *site) {
 	s.sh(operator, record+`record PUT '"key":"order-2997","status":201,"body":{"status":"paid"},`+token+`'`)
 
 	p := openTask(s, "records.md", `order-299[89] +lapsed`) // locks have no order
+	p.runUntil("Release many locks at once")
+	s.sh(operator, record+`record POST '"key":"order-3001","atMostOnce":true,"lockMs":1000'`)
+	s.await("node1", "syllecta record list --tenant shop | grep order-3001")
+	p.putIn(`"2026-12-27 04:00"`, "1h").putIn(`"2026-12-27 04:10"`, "now").putIn("record release", "record release --yes")
 	p.runUntil("Delete a key so the job runs again")
+	s.sh(operator, record+`record POST '"key":"order-3001"' | grep '"takeover":false'`)
 	s.sh(operator, record+`record POST '"key":"order-2998"' | grep '"body":{"status":"paid"}'
 		record POST '"key":"order-2999"' | grep '"takeover":false'
 		syllecta record complete orders order-3000 --tenant shop --if-state absent
