@@ -113,5 +113,8 @@ func (s *subject) charge(c *call, cardOf string) (response script, ok bool) {
 	}
 	response, _ = c.response()
 	response.Receipt = c.name
+	if c.deadlock {
+		response.Error = "deadlock detected"
+	}
 	return response, !c.decline
 }

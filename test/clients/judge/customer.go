@@ -78,7 +78,7 @@ func (c *call) job() job {
 		Fingerprint: cmp.Or(c.card, "visa"),
 		AtMostOnce:  c.atMostOnce,
 		Repeatable:  c.repeatable,
-		SafeErrors:  c.safeErrors || c.recipe != noRecipe,
+		SafeErrors:  c.listsDecline(),
 		AnyCard:     c.anyCard,
 		LeaseMs:     c.lease.Milliseconds(),
 		WaitMs:      cmp.Or(c.wait, time.Second).Milliseconds(),
@@ -129,16 +129,22 @@ func (c *call) post(ctx context.Context, url, job string) (ok bool, err error) {
 		return false, fmt.Errorf("the caller leaves the stream")
 	}
 	body, err := io.ReadAll(resp.Body)
-	switch {
-	case err != nil:
+	if err != nil {
 		return false, err
+	}
+	var problem struct{ Code string }
+	_ = json.Unmarshal(body, &problem) // other bodies have no code
+	switch {
 	case isReplay:
 		c.note(event{kind: replayed, reply: reply{
 			status:  resp.StatusCode,
 			name:    strconv.Quote(resp.Header.Get("X-Name")),
 			body:    digest(body),
 			omitted: resp.Header.Get("Idempotent-Body-Omitted") == "true",
+			code:    problem.Code,
 		}})
+	case problem.Code != "":
+		return false, fmt.Errorf("status %d, %s, Retry-After %q", resp.StatusCode, problem.Code, resp.Header.Get("Retry-After"))
 	case resp.StatusCode != http.StatusCreated:
 		return false, fmt.Errorf("status %d", resp.StatusCode)
 	default:

@@ -28,7 +28,7 @@ func (p *process) episodes(random *rand.Rand) []episode {
 		rest = []episode{
 			{"a paused process", pause}, {"a cancelled claim", cancelClaim}, {"an address that swallows packets", swallowAddress},
 			{"lost responses for longer than the timeout", loseResponses}, {"408, 429 and 5xx", refuse}, {"resets", reset},
-			{"a follower that redirects", redirect},
+			{"a follower that redirects", redirect}, {"a blocked key that its caller is told about", meetBlock},
 		}
 		if !s.isProxy() {
 			rest = append(rest, episode{"jobs that queue for a blocked thread", queue})
@@ -44,7 +44,7 @@ func (p *process) episodes(random *rand.Rand) []episode {
 			{"a cancelled bank call", cancelWork},
 		}
 		if !s.serves {
-			rest = append(rest, episode{"another card after a declined one", changeCard}, episode{"a decline with the defaults", decline},
+			rest = append(rest, episode{"another card after a declined one", changeCard}, episode{"a decline", decline},
 				episode{"an HTML 504 before the charge", gatewayPage}, episode{"plain work that fails", fail},
 				episode{"new card tokens after a failure", changeTokens(withKeys, asking)},
 				episode{"a customer who leaves", leave}, episode{"booking during a call", bookDuringCall})

@@ -8,8 +8,8 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// TestUnnamedFailures gives each framework, the proxy and the command the options of its example in the manual, and lets the work fail
-// in ways that those options do not name. TestJudge has these failures for once.
+// TestUnnamedFailures runs each framework, the proxy and the command without a list of safe failures, and lets the work fail
+// after the bank has got its request. TestJudge has these failures for once.
 func TestUnnamedFailures(t *testing.T) {
 	t.Chdir("..")
 	testcluster.Need(t, "node", "curl", python, nodeModules+"/.bin/tsc")
@@ -26,8 +26,8 @@ func TestUnnamedFailures(t *testing.T) {
 					s.retry(o, 20, s.a)
 				}
 				h, story := history{spans: s.spans(), end: now()}, s.journal.story(o.key)
-				if what := chargesOnce(h, story); what != "" {
-					t.Errorf("rule 2, %s, key %q: %s\n%s", s.name, o.key, what, h.tell(story))
+				if what := allOf(chargesOnce, neverGuesses, recognizesRetry)(h, story); what != "" {
+					t.Errorf("%s, key %q: %s\n%s", s.name, o.key, what, h.tell(story))
 				}
 			}
 		})

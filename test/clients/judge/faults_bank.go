@@ -26,21 +26,23 @@ func fail(p *process, _ *rand.Rand) bool {
 	return len(s.spans().calmFailures(s.journal.story(o.key))) > 0
 }
 
-// decline makes the bank decline a card. A payment with another card must then succeed, even though the reconcile callback
-// of that payment cannot see charges to the first card.
+// decline makes the bank decline a card. If the worker lists that error as safe, a payment with another card must then succeed,
+// even though the reconcile callback of that payment cannot see charges to the first card. Without a list, the decline counts
+// as a crash, and the customer must be able to pay with the first card later.
 //
-// An unrelated fault can make the decline look like a crash. The payment with the other card then fails, and the judge
+// An unrelated fault can make a listed decline look like a crash. The payment with the other card then fails, and the judge
 // repeats this whole scenario.
 func decline(p *process, _ *rand.Rand) bool {
 	s := p.subject
-	orders := []order{s.place("decline", order{byCard: true}), s.place("decline", order{byCard: true, safeErrors: true})}
-	each(orders, func(o order) {
+	listed := s.place("decline", order{byCard: true, safeErrors: true})
+	unlisted := s.place("decline", order{byCard: true})
+	each([]order{listed, unlisted}, func(o order) {
 		p.call(o, attempt{decline: true})
 		if s.saw(o, declined) && !p.call(o, attempt{card: otherCard}) {
 			p.call(o, attempt{card: otherCard})
 		}
 	})
-	return s.saw(orders[0], returned) && s.saw(orders[1], returned)
+	return s.saw(listed, returned) && s.saw(unlisted, declined)
 }
 
 // gatewayPage makes the bank's gateway respond with a 504 page before the bank charges. The customer retries at once. One

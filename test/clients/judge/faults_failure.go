@@ -7,9 +7,14 @@ import (
 	"time"
 )
 
-// uncaught is a special value of failStatus. It means that the handler does not catch the bank's error, so that its web
-// framework has to deal with the error.
-const uncaught = -1
+// These special values of failStatus mean that the handler does not catch the bank's error, so that its web framework has to
+// deal with the error.
+const (
+	uncaught = -1
+	// uncaught429 gives the error the status 429, where the framework has such errors. Sending that status frees the key, but
+	// throwing it must not: Stripe's SDK throws it after its own retry of a request that may have succeeded.
+	uncaught429 = -2
+)
 
 // failUnnamed makes a call to the bank fail, although the bank still charges the customer. The failures are "unnamed"
 // because the program under test has not declared them safe to retry. The customer retries at once.
@@ -24,6 +29,40 @@ func failUnnamed(p *process, random *rand.Rand) bool {
 	}
 }
 
+// failAfterCharge lets protected work fail after its charge, with an error that looks harmless. A handler responds with 500.
+// The customer retries at once. It returns the at-most-once order.
+func failAfterCharge(p *process) order {
+	s := p.subject
+	orders := s.bothKinds("deadlock", shortLease)
+	each(orders, func(o order) {
+		p.call(o, attempt{deadlock: true, failStatus: http.StatusInternalServerError})
+		s.retry(o, 1, p)
+	})
+	return orders[1]
+}
+
+// meetBlock retries a failed at-most-once order until its lease has expired. It reports whether the caller was then told that the
+// outcome is unknown.
+func meetBlock(p *process, _ *rand.Rand) bool {
+	s := p.subject
+	o := failAfterCharge(p)
+	for until := now() + recoveryTime; now() < until && !s.saw(o, blocked); {
+		if s.retry(o, 1, p) {
+			return false
+		}
+	}
+	failures := s.journal.story(o.key).all(failed)
+	return s.saw(o, blocked) && s.isBlock(failures[len(failures)-1])
+}
+
+// isBlock reports whether a call has failed in the way that the manual promises for a blocked key.
+func (s *subject) isBlock(failure event) bool {
+	if s.serves {
+		return failure.detail == `status 409, outcome_unknown, Retry-After "60"`
+	}
+	return failure.detail == "outcome_unknown"
+}
+
 // failHandler makes the bank respond with 504. The handler then fails in a different way for each order: with one of several
 // statuses, or with an uncaught error. When the subject under test is the proxy, these failures also stand for the responses
 // that the service behind the proxy sends after a timeout.
@@ -31,7 +70,7 @@ func failHandler(p *process) bool {
 	s := p.subject
 	statuses := []int{
 		http.StatusRequestTimeout, http.StatusInternalServerError, http.StatusBadGateway, http.StatusServiceUnavailable,
-		http.StatusGatewayTimeout, uncaught,
+		http.StatusGatewayTimeout, uncaught, uncaught429,
 	}
 	var missed atomic.Bool
 	each(statuses, func(status int) {

@@ -11,6 +11,7 @@ import (
 
 // respond returns the function for an episode (one test scenario) in which the handler sends a response of the given shape,
 // and the customer retries the request. At the end of the run, the checker asks for the saved response once more.
+// The episode of a whole response has happened only when a retry has got a result.
 func respond(shape shape) func(*process, *rand.Rand) bool {
 	return func(p *process, _ *rand.Rand) bool {
 		s := p.subject
@@ -19,25 +20,28 @@ func respond(shape shape) func(*process, *rand.Rand) bool {
 		if !s.saw(o, charged) {
 			return false
 		}
+		if response, _ := o.response(); response.Whole {
+			return s.retry(o, 2, s.other(p))
+		}
 		s.customers.Go(func() { s.retry(o, 2, s.other(p)) })
 		return true
 	}
 }
 
 // breakUpload breaks off a three-megabyte upload after two megabytes. That is more than the proxy reads before it claims the
-// key, so the upload breaks while the proxy holds the lock.
+// key, so the upload breaks after the proxy has passed the request on. The key must then stay locked.
 func breakUpload(p *process, _ *rand.Rand) bool {
 	s := p.subject
 	o := s.place("upload", order{})
 	breakOff := readerFunc(func() error {
 		until := now() + s.timeout
-		for !s.saw(o, granted) && now() < until && sleep(s.ctx, 50*time.Millisecond) {
+		for !s.saw(o, began) && now() < until && sleep(s.ctx, 50*time.Millisecond) {
 		}
 		sleep(s.ctx, 100*time.Millisecond)
 		return errors.New("the upload breaks off")
 	})
 	p.send(&call{order: o, upload: io.MultiReader(bytes.NewReader(make([]byte, 2<<20)), breakOff)})
-	return s.saw(o, granted)
+	return s.saw(o, began)
 }
 
 // readerFunc is a reader that returns no bytes, only the function's error.

@@ -138,7 +138,7 @@ func refuseReports(p *process, random *rand.Rand) bool {
 		})
 	})
 	paid := s.place("report", order{lease: longLease, atMostOnce: true})
-	unpaid := s.place("report", order{lease: longLease, atMostOnce: true})
+	unpaid := s.place("report", order{lease: longLease, atMostOnce: true, safeErrors: true})
 	together(
 		func() { p.call(paid, attempt{delay: 500 * time.Millisecond, atBank: begin}) },
 		func() { p.call(unpaid, attempt{delay: 500 * time.Millisecond, atBank: begin, decline: true}) },

@@ -26,7 +26,7 @@ type gateway struct {
 	servers   []*httptest.Server
 	fault     atomic.Pointer[fault]
 	onGrant   atomic.Pointer[func(key string)] // runs before the grant is noted and delivered
-	fences    sync.Map                         // the fence of each granted token
+	fences    sync.Map                         // the fence of the latest grant to each holder
 	lastUsed  atomic.Pointer[address]
 	// follower is nil, unless the test wants the client to be redirected. It is then the one of the gateway's two addresses
 	// that forwards requests to a follower. The gateway rewrites the follower's redirects, so that they lead to the
@@ -91,6 +91,7 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		g.sawHTTP2.Store(true)
 	}
 	operations := operationsOf(r, body)
+	g.findFences(operations)
 	f := g.fault.Load()
 	if f == nil || !f.applies(operations) {
 		f = &fault{forward: true}

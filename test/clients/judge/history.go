@@ -47,10 +47,11 @@ const (
 
 	// The gateway observes these. It is the test's relay between a worker process and the cluster.
 	granted    kind = "granted"
+	blocked    kind = "blocked" // the cluster refused a claim with key_blocked
 	renewed    kind = "renewed"
 	saved      kind = "saved"
 	superseded kind = "superseded" // the cluster refused a save, because another caller has the lock
-	releasing  kind = "releasing"  // a release arrived, regardless of its outcome
+	releasing  kind = "releasing"  // a release arrived, by token or by owner, regardless of its outcome
 	released   kind = "released"
 	noted      kind = "noted" // a remark that helps to understand a failed test; no rule checks it
 )
@@ -70,6 +71,9 @@ type event struct {
 	detail  string
 	// earlierAttempt is the cluster's time of the earlier attempt, in a grant that took a lock over. It is 0 otherwise.
 	earlierAttempt moment
+	// protection and fingerprint are those of the claim, in a grant.
+	protection  protection
+	fingerprint string
 }
 
 func (e event) String() string {
@@ -79,6 +83,9 @@ func (e event) String() string {
 	}
 	if e.lease != 0 {
 		text += fmt.Sprintf(" lease %s, asked at %.3f", e.lease, e.asked.Seconds())
+	}
+	if e.protection != unprotected {
+		text += fmt.Sprint(", ", e.protection, ",")
 	}
 	if e.earlierAttempt != 0 {
 		text += fmt.Sprintf(", earlier attempt at %.3f,", e.earlierAttempt.Seconds())
@@ -98,6 +105,7 @@ type reply struct {
 	name    string // the header X-Name, quoted
 	body    string // its length and hash
 	omitted bool
+	code    string // of the problem that replaces an omitted body
 }
 
 // story holds the settings, the events and the final state of one key.
@@ -107,11 +115,14 @@ type story struct {
 	// passes a reconcile callback, which looks for an earlier charge at the bank.
 	atMostOnce    bool
 	repeatable    bool
+	protection    protection    // what each claim must ask for
+	declineIsSafe bool          // the worker lists a decline as a safe error, or its handler sends a status that frees the key
 	hasBankKey    bool          // the bank gets an idempotency key, so it must never charge twice
 	paidWithin    time.Duration // the limit of rule 9
 	long          bool          // the work lasts three leases; it stops before the charge only if the lock is lost
 	whole         reply         // the complete response that the handler intends to send
-	mustKeep      bool          // every replay must include the body
+	isTooLarge    bool          // the body of that response cannot be kept
+	mustFinish    bool          // the proxy must read the response to its end
 	triesTwice    bool          // the second call must get a result (rule 9)
 	checksTime    bool          // the order has the recipe `timed`, so a charge may outlive its lease
 	replacesCards bool          // each call has a new card, and rule 10 applies

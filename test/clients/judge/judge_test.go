@@ -149,7 +149,7 @@ func pronounce(s *subject, played moment) {
 		}
 		s.t.Error(text)
 	}
-	for _, k := range []kind{granted, began, charged, saved, map[bool]kind{false: reconciling, true: replayed}[s.serves]} {
+	for _, k := range []kind{granted, blocked, began, charged, saved, map[bool]kind{false: reconciling, true: replayed}[s.serves]} {
 		if counts[k] == 0 {
 			s.t.Errorf("seed %d, %s: the history has no event %q", s.seed, s.name, k)
 		}

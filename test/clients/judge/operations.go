@@ -12,9 +12,39 @@ import (
 // operation is a claim, save, renewal or release, as the gateway parses it from a request. The gateway is the test's proxy
 // between a client process and the cluster.
 type operation struct {
-	kind       string
-	Key, Token string
-	WaitMs     int64
+	kind                  string
+	fence                 uint64 // of the lock that the token or the owner held when the request arrived
+	Key, Token            string
+	Owner, Fingerprint    string
+	AtMostOnce, Reconcile bool
+	WaitMs                int64
+}
+
+func (o operation) protection() protection {
+	switch {
+	case o.Reconcile:
+		return byReconcile
+	case o.AtMostOnce:
+		return byAtMostOnce
+	default:
+		return unprotected
+	}
+}
+
+// holder names a lock, either by its token or by its owner.
+type holder struct{ key, token, owner string }
+
+// findFences must run before the operations are forwarded, because a release by owner may miss a lock that is granted later.
+func (g *gateway) findFences(operations []operation) {
+	for i, o := range operations {
+		h := holder{key: o.Key, token: o.Token}
+		if o.kind == "release" && o.Token == "" {
+			h.owner = o.Owner
+		}
+		if fence, ok := g.fences.Load(h); ok {
+			operations[i].fence = fence.(uint64)
+		}
+	}
 }
 
 var routes = map[string]string{
@@ -70,18 +100,20 @@ func (g *gateway) note(operations []operation, asked moment, status int, respons
 		}
 		// The middleware prefixes each key with the principal and a colon. Remove that prefix.
 		key := o.Key[strings.IndexByte(o.Key, ':')+1:]
-		e := event{process: g.process.name, asked: asked, lease: time.Duration(v.LeaseMs) * time.Millisecond}
-		if fence, ok := g.fences.Load(o.Token); ok {
-			e.fence = fence.(uint64)
-		}
+		e := event{process: g.process.name, asked: asked, fence: o.fence, lease: time.Duration(v.LeaseMs) * time.Millisecond}
 		if o.kind == "release" {
 			g.process.subject.journal.add(key, event{at: asked, kind: releasing, process: e.process, fence: e.fence})
 		}
 		switch {
 		case v.Locked:
-			g.fences.Store(v.Token, v.Fence)
+			g.fences.Store(holder{key: o.Key, token: v.Token}, v.Fence)
+			if o.Owner != "" {
+				g.fences.Store(holder{key: o.Key, owner: o.Owner}, v.Fence)
+			}
 			e.kind = granted
 			e.fence = v.Fence
+			e.protection = o.protection()
+			e.fingerprint = o.Fingerprint
 			e.detail = fmt.Sprint("takeover ", v.Takeover)
 			if !v.EarlierAttemptAt.IsZero() {
 				e.earlierAttempt = v.EarlierAttemptAt.Sub(epoch)
@@ -94,6 +126,8 @@ func (g *gateway) note(operations []operation, asked moment, status int, respons
 		case o.kind == "save" && v.lostLock(status):
 			e.kind = superseded
 			e.detail = v.Code
+		case v.Code == "key_blocked":
+			e.kind = blocked
 		case v.Cached:
 			e.kind = noted
 			e.detail = "claim: completed"

@@ -40,6 +40,29 @@ type order struct {
 	enforcesRule10 bool
 }
 
+// protection is the field with which a claim asks the cluster to block the key if its lease expires.
+type protection string
+
+const (
+	unprotected  protection = ""
+	byAtMostOnce protection = "atMostOnce"
+	byReconcile  protection = "reconcile"
+)
+
+func (o order) protection() protection {
+	switch {
+	case o.atMostOnce:
+		return byAtMostOnce
+	case o.repeatable, o.recipe == withKeys, o.recipe == cardAsKey:
+		return unprotected
+	default:
+		return byReconcile
+	}
+}
+
+// listsDecline reports whether the worker passes a list of safe errors to `once`. Otherwise it passes none, not an empty one.
+func (o order) listsDecline() bool { return o.safeErrors || o.recipe != noRecipe }
+
 // recipe is a way to pay. The customer of an order with a recipe sends a new card token with each call, as a browser does.
 type recipe string
 
@@ -80,6 +103,7 @@ type attempt struct {
 	delay     time.Duration // how long the bank waits before it charges
 	wait      time.Duration // how long `once` waits for another holder, a second by default
 	decline   bool
+	deadlock  bool // the work fails after the charge, with an error that looks harmless
 	rateLimit bool // the provider responds with 429, and does not execute the request
 	// page imitates a timeout at the bank's gateway. The gateway responds with an HTML page of status 504, while the charge
 	// continues in the background.
@@ -87,7 +111,7 @@ type attempt struct {
 	atRequest func() // runs when the bank has received the request, while the charge continues
 	atBank    func() // runs before the bank responds
 	// failStatus is the HTTP status with which a handler responds to an error of the bank, 504 by default. If failStatus is
-	// the constant `uncaught`, the handler leaves the error to its framework.
+	// `uncaught` or `uncaught429`, the handler leaves the error to its framework.
 	failStatus int
 }
 
@@ -129,6 +153,7 @@ const (
 // script is the bank's response to a charge. It tells a handler how to respond.
 type script struct {
 	Receipt string            `json:"receipt"`
+	Error   string            `json:"error"` // if it is set, the work fails with this message
 	Status  int               `json:"status"`
 	Headers map[string]string `json:"headers"` // each character stands for a byte
 	Parts   [][]byte          `json:"parts"`

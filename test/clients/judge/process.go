@@ -18,11 +18,12 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// process is one of the two worker processes that run a subject, which is a client or middleware under test. It keeps its
+// process is one of the worker processes that run a subject, which is a client or middleware under test. It keeps its
 // name and its gateway (its proxy to the cluster) when it is restarted.
 type process struct {
 	name    string
 	subject *subject
+	command []string
 	lease   time.Duration
 	env     []string
 	gateway gateway
@@ -47,7 +48,7 @@ func (p *process) logFile() string {
 func (p *process) start() error {
 	s := p.subject
 	l := new(life)
-	command := s.command
+	command := p.command
 	ready := make(chan string, 1)
 	if s.isProxy() {
 		free, err := testcluster.FreeAddresses(1)

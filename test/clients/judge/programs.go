@@ -18,8 +18,7 @@ const (
 type program struct {
 	name    string
 	command []string
-	serves  bool   // it is a middleware or the proxy
-	options string // the value of the environment variable JUDGE_OPTIONS
+	serves  bool // it is a middleware or the proxy
 	// failuresOnly excludes the subject from the test with random faults, so that only failures_test.go checks it. It is set
 	// for a middleware that is only an adapter for a web framework, and shares the rest of its code with another subject. It
 	// is also set for the command `syllecta once`, because test/requests covers how that command handles faults.
@@ -28,34 +27,33 @@ type program struct {
 
 // build says which code the checker builds and checks.
 type build struct {
-	source  string // the tree with api/client: this repository, or a copy with planted bugs
+	source  string // the tree with api/client: this repository, a release, or a copy with planted bugs
+	tests   string // the directory test/clients that has the workers; "" means that of this repository
 	binary  string // the syllecta binary that runs the proxy and `syllecta once`
 	overlay string // the file for go build -overlay, which plants bugs in the Go code
 	dir     string // the only directory to which the build writes
 }
 
-// middleware lists the subjects that are a middleware, with their examples in the manual.
+// middleware lists the subjects that are a middleware.
 var middleware = []struct {
 	name, language string
-	example        example
 	failuresOnly   bool
 }{
-	{"net-http", "go", example{goPage, "idempotency.Config"}, false},
-	{"echo", "go", example{goPage, "idempotency.Config"}, true},
-	{"gin", "go", example{goPage, "idempotency.Config"}, true},
-	{"express", "typescript", example{jsPage, "syllecta/express"}, false},
-	{"fastify", "typescript", example{jsPage, "syllecta/fastify"}, true},
-	{"hono", "typescript", example{jsPage, "syllecta/hono"}, true},
-	{"fetch", "typescript", example{jsPage, "syllecta/fetch"}, true},
-	{"asgi", "python", example{pythonPage, "add_middleware"}, false},
-	{"fastapi", "python", example{pythonPage, "add_middleware"}, true},
-	{"starlette", "python", example{pythonPage, "add_middleware"}, true},
-	{"django", "python", example{pythonPage, "get_asgi_application"}, true},
+	{"net-http", "go", false},
+	{"echo", "go", true},
+	{"gin", "go", true},
+	{"express", "typescript", false},
+	{"fastify", "typescript", true},
+	{"hono", "typescript", true},
+	{"fetch", "typescript", true},
+	{"asgi", "python", false},
+	{"fastapi", "python", true},
+	{"starlette", "python", true},
+	{"django", "python", true},
 }
 
-// programs builds the workers (the programs in judge/workers, which call the clients), and returns all subjects.
-//
-// Options such as ReleaseStatuses name the failures after which a key may be freed (see "Safe errors" in docs/idempotency/errors-and-retries.md).
+// programs builds the workers (the programs in judge/workers, which call the clients), and returns all subjects. No middleware
+// gets an option that says how to treat failures, and neither does the proxy: their defaults must be safe.
 func (b build) programs() ([]program, error) {
 	if err := b.compile(); err != nil {
 		return nil, err
@@ -67,31 +65,18 @@ func (b build) programs() ([]program, error) {
 		{name: "asyncio", command: b.worker("python", "asyncio")},
 	}
 	for _, m := range middleware {
-		options, err := m.example.middlewareOptions()
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, program{m.name, b.worker(m.language, "serve", m.name), true, options, m.failuresOnly})
+		all = append(all, program{name: m.name, command: b.worker(m.language, "serve", m.name), serves: true, failuresOnly: m.failuresOnly})
 	}
-	proxyFlags, err := example{"docs/idempotency/proxy.md", "syllecta proxy"}.releaseFlags()
-	if err != nil {
-		return nil, err
-	}
-	options, err := commandOptions()
-	if err != nil {
-		return nil, err
-	}
-	proxy := append([]string{b.binary, "proxy", "--scope", scope, "--principal-header", "X-User"}, proxyFlags...)
 	return append(all,
-		program{name: "proxy", command: proxy, serves: true},
-		program{name: "command", command: b.worker("go", "command", b.binary), options: options, failuresOnly: true}), nil
+		program{name: "proxy", command: []string{b.binary, "proxy", "--scope", scope, "--principal-header", "X-User"}, serves: true},
+		program{name: "command", command: b.worker("go", "command", b.binary), failuresOnly: true}), nil
 }
 
 func (b build) worker(language string, args ...string) []string {
 	commands := map[string][]string{
 		"go":         {filepath.Join(b.dir, "worker")},
 		"typescript": {"node", filepath.Join(b.dir, "app/worker.mjs")},
-		"python":     {"env", "PYTHONPATH=" + filepath.Join(b.source, "api/client/python"), python, workers + "/worker.py"},
+		"python":     {"env", "PYTHONPATH=" + filepath.Join(b.source, "api/client/python"), python, filepath.Join(b.tests, workers, "worker.py")},
 	}
 	return append(commands[language], args...)
 }
@@ -108,11 +93,14 @@ func (b build) compile() error {
 	tsc := filepath.Join(nodeModules, ".bin/tsc")
 	client := filepath.Join(app, "node_modules/syllecta")
 	for _, command := range [][]string{
-		{"go", "build", "-buildvcs=false", "-ldflags=-s -w", "-overlay=" + b.overlay, "-o", filepath.Join(b.dir, "worker"), "./" + workers},
+		{
+			"go", "build", "-C", filepath.Clean(b.tests), "-buildvcs=false", "-ldflags=-s -w", "-overlay=" + b.overlay,
+			"-o", filepath.Join(b.dir, "worker"), "./" + workers,
+		},
 		{"mkdir", "-p", client},
 		{"ln", "-s", filepath.Join(here, nodeModules), b.dir},
 		{"cp", "-R", js + "/src", js + "/package.json", js + "/tsconfig.json", client},
-		{"cp", workers + "/worker.mts", app},
+		{"cp", filepath.Join(b.tests, workers, "worker.mts"), app},
 		{tsc, "--noCheck", "--declaration", "false", "-p", client},
 		{tsc, "--noCheck", "--module", "nodenext", "--target", "es2022", app + "/worker.mts"},
 	} {

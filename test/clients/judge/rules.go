@@ -3,7 +3,9 @@ package judge
 import (
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -24,11 +26,34 @@ type violation struct {
 	what  string
 }
 
-// keyRules maps the number of a rule to the function that checks it for one key. Each function returns a description of the
-// violation, or "" if there is none. Rule 6 is missing here because it concerns processes: the function recovers checks it.
-var keyRules = map[int]func(history, story) string{
-	1: beginsWithLease, 2: chargesOnce, 3: freesKey, 4: savesResult, 5: replaysWhole, 7: keepsLease, 8: releasesAfterFailure,
-	9: makesProgress, 10: sparesReplacedCard, 11: booksCharge,
+// check returns a description of a violation in the story of one key, or "" if there is none.
+type check func(history, story) string
+
+// keyRules maps the number of a rule to its check. Rule 6 is missing here because it concerns processes: the function recovers
+// checks it.
+var keyRules = map[int]check{
+	1:  beginsWithLease,
+	2:  allOf(chargesOnce, claimsProtection),
+	3:  freesKey,
+	4:  savesResult,
+	5:  replaysWhole,
+	7:  keepsLease,
+	8:  allOf(releasesAfterFailure, neverGuesses),
+	9:  allOf(getsPaid, secondCallSucceeds, recognizesRetry),
+	10: sparesReplacedCard,
+	11: booksCharge,
+}
+
+// allOf returns a check that reports the first violation that one of the checks finds.
+func allOf(checks ...check) check {
+	return func(h history, s story) string {
+		for _, c := range checks {
+			if what := c(h, s); what != "" {
+				return what
+			}
+		}
+		return ""
+	}
 }
 
 func (h history) violations() (found []violation) {
@@ -141,6 +166,20 @@ func chargesOnce(h history, s story) string {
 	return ""
 }
 
+// claimsProtection checks what rule 2 relies on: each claim tells the cluster the order's option, and no other. A claim with
+// reconcile that nobody asked for would take over a blocked key. The fingerprint is the caller's, without a suffix.
+func claimsProtection(_ history, s story) string {
+	for _, grant := range s.all(granted) {
+		if grant.protection != s.protection {
+			return fmt.Sprintf("the claim for fence %d had the protection %q, not %q", grant.fence, grant.protection, s.protection)
+		}
+		if strings.Contains(grant.fingerprint, "#") {
+			return fmt.Sprintf("the claim for fence %d had a suffix in its fingerprint %q", grant.fence, grant.fingerprint)
+		}
+	}
+	return ""
+}
+
 // getsPaid checks rule 9: after the last fault, a customer who keeps trying gets a receipt in time.
 func getsPaid(h history, s story) string {
 	for _, start := range s.all(insists) {
@@ -242,22 +281,27 @@ func (s story) unsaved() []event {
 	})
 }
 
-// replaysWhole checks rule 5: a replay equals the handler's response, or says that it omits the body.
+// replaysWhole checks rule 5: a replay equals the handler's whole response. Only if that response is too large, the retry gets
+// the problem value_not_kept instead. That problem says that the work is done, so it must not stand for a broken response.
 func replaysWhole(_ history, s story) string {
-	if s.mustKeep && s.has(cut) {
+	if s.mustFinish && s.has(cut) {
 		return "the service was cut off in its response"
 	}
 	for _, e := range s.all(replayed) {
 		switch got := e.reply; {
-		case got.status != s.whole.status || got.name != s.whole.name:
-			return fmt.Sprintf("a replay has status %d and the header %s, not %d and %s", got.status, got.name, s.whole.status, s.whole.name)
-		case got.omitted && s.mustKeep:
-			return "a replay omits a body that was whole and within the limit"
-		case !got.omitted && got.body != s.whole.body:
-			return fmt.Sprintf("a replay passes %s off as the whole body of %s", got.body, s.whole.body)
+		case !got.omitted && got != s.whole:
+			return fmt.Sprintf("a replay passes %+v off as the whole response %+v", got, s.whole)
+		case got.omitted && !s.isTooLarge:
+			return "a replay omits a body that was within the limit, or was never complete"
+		case got.omitted && !got.isValueNotKept():
+			return fmt.Sprintf("a replay without the body is %+v, not a 500 with value_not_kept and without the saved headers", got)
 		}
 	}
 	return ""
+}
+
+func (r reply) isValueNotKept() bool {
+	return r.status == http.StatusInternalServerError && r.code == "value_not_kept" && r.name == `""`
 }
 
 // recovers checks rule 6: a process works again within recoveryTime, and does not flood the gateway with connections.

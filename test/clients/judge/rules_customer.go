@@ -3,14 +3,27 @@ package judge
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
-// makesProgress checks both parts of rule 9 of docs/idempotency/client-libraries.md.
-func makesProgress(h history, s story) string {
-	if what := getsPaid(h, s); what != "" {
-		return what
+// recognizesRetry checks a condition of rule 9: a retry is never told that its key belongs to another request. The caller would
+// then use a new key, and pay twice.
+func recognizesRetry(_ history, s story) string {
+	if s.hasBankKey { // each call has its own fingerprint
+		return ""
 	}
-	return secondCallSucceeds(h, s)
+	calls := s.all(called)
+	for _, failure := range s.all(failed) {
+		sawOtherCard := slices.ContainsFunc(calls, func(c event) bool { return c.at <= failure.at && c.detail != calls[0].detail })
+		if isMismatch(failure) && !sawOtherCard {
+			return fmt.Sprintf("call %s repeated the same request, but was told to use a new key: %s", failure.call, failure.detail)
+		}
+	}
+	return ""
+}
+
+func isMismatch(failure event) bool {
+	return strings.Contains(failure.detail, "fingerprint_mismatch") || strings.HasPrefix(failure.detail, "status 422")
 }
 
 // secondCallSucceeds checks the part of rule 9 about a caller that tries only twice, such as a queue that redelivers a job

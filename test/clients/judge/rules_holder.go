@@ -3,6 +3,7 @@ package judge
 import (
 	"fmt"
 	"slices"
+	"strings"
 )
 
 // healthy reports whether no fault affected a process between the moments `from` and `to`. A span of the kind `lagging`, in
@@ -37,13 +38,42 @@ func keepsLease(h history, s story) string {
 	return ""
 }
 
-// releasesAfterFailure checks rule 8 of docs/idempotency/client-libraries.md: after repeatable work has failed, the client releases the lock.
+// releasesAfterFailure checks rule 8 of docs/idempotency/client-libraries.md: the client releases the lock after repeatable work
+// has failed, and after a safe failure of at-most-once work.
 func releasesAfterFailure(h history, s story) string {
 	for _, start := range h.spans.calmFailures(s) {
-		claimedAgain := slices.ContainsFunc(s.all(granted), func(l event) bool { return l.fence > start.fence })
+		failure, _ := s.of(start.call, failed)
+		isSafe := s.atMostOnce && s.declineIsSafe && isDecline(failure)
+		if !s.repeatable && !isSafe {
+			continue
+		}
+		fence := s.lockOf(start)
+		claimedAgain := slices.ContainsFunc(s.all(granted), func(l event) bool { return l.fence > fence })
 		freed := claimedAgain || s.state == "absent"
-		if s.repeatable && (!s.releases(start.fence) || !freed) {
+		if !s.releases(fence) || !freed {
 			return fmt.Sprintf("the work of call %s failed, but its lock was not released", start.call)
+		}
+	}
+	return ""
+}
+
+// isDecline reports whether a call has failed with the bank's decline. A caller may also give up just before it arrives.
+func isDecline(failure event) bool {
+	return strings.Contains(failure.detail, "declined") || failure.detail == "status 429"
+}
+
+// neverGuesses checks the other half of rule 8: once protected work has begun, only a failure that is listed as safe lets the
+// client release the lock.
+func neverGuesses(_ history, s story) string {
+	if s.protection == unprotected {
+		return ""
+	}
+	for _, start := range s.all(began) {
+		if _, isDeclined := s.of(start.call, declined); isDeclined && s.declineIsSafe {
+			continue
+		}
+		if fence := s.lockOf(start); fence != 0 && s.releases(fence) {
+			return fmt.Sprintf("the lock of call %s was released, although no safe failure had ended its work", start.call)
 		}
 	}
 	return ""

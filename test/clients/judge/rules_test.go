@@ -46,8 +46,9 @@ func TestRulesForKeys(t *testing.T) {
 	taken := func(events ...event) story { return reconciled(slices.Concat(events, takeover)...) }
 	proxied := func(s story) story { s.proxied = true; return s }
 	whole := reply{status: 201, name: "café", body: "all"}
-	replay := func(mustKeep bool, got reply) story {
-		return story{atMostOnce: true, state: "absent", whole: whole, mustKeep: mustKeep, events: []event{{kind: replayed, reply: got}}}
+	notKept := reply{status: 500, name: `""`, omitted: true, code: "value_not_kept"}
+	replay := func(isTooLarge bool, got reply) story {
+		return story{atMostOnce: true, state: "absent", whole: whole, isTooLarge: isTooLarge, events: []event{{kind: replayed, reply: got}}}
 	}
 	long := func(events ...event) story {
 		return story{repeatable: true, long: true, events: append(events, grant, on("a", 1.1, began), on("a", 4, charged), receipt("a"))}
@@ -123,12 +124,14 @@ func TestRulesForKeys(t *testing.T) {
 		{"a late receipt on a stalled machine", insisting(on("b", 33, charged), receiptAt(33)), during(stalled, "", 21, 25), nil},
 		{"no receipt", insisting(), nil, []int{2, 9}},
 
-		{"a whole replay", replay(true, whole), nil, nil},
-		{"half a replay", replay(false, reply{201, "café", "half", false}), nil, []int{5}},
-		{"a replay that says so", replay(false, reply{201, "café", "", true}), nil, nil},
-		{"a needless omission", replay(true, reply{201, "café", "", true}), nil, []int{5}},
-		{"a changed header", replay(false, reply{201, "caf?", "all", false}), nil, []int{5}},
-		{"a job that was cut off", story{atMostOnce: true, state: "absent", mustKeep: true, events: []event{{kind: cut}}}, nil, []int{5}},
+		{"a whole replay", replay(false, whole), nil, nil},
+		{"half a replay", replay(false, reply{status: 201, name: "café", body: "half"}), nil, []int{5}},
+		{"a body that was too large", replay(true, notKept), nil, nil},
+		{"an empty success in its place", replay(true, reply{status: 201, name: "café", omitted: true}), nil, []int{5}},
+		{"a problem with the saved headers", replay(true, reply{status: 500, name: "café", omitted: true, code: notKept.code}), nil, []int{5}},
+		{"a needless omission", replay(false, notKept), nil, []int{5}},
+		{"a changed header", replay(false, reply{status: 201, name: "caf?", body: "all"}), nil, []int{5}},
+		{"a job that was cut off", story{atMostOnce: true, state: "absent", mustFinish: true, events: []event{{kind: cut}}}, nil, []int{5}},
 	} {
 		sortEvents(c.story.events)
 		h := history{stories: []story{c.story}, spans: c.spans, end: sec(100)}

@@ -8,21 +8,24 @@ import (
 	"time"
 )
 
-// serve is the HTTP handler of the service behind the proxy under test. It begins its work only after it has read the whole
-// request.
+// serve is the HTTP handler of the service behind the proxy under test. Its work counts as begun when a request arrives,
+// because the proxy cannot know whether a service acts on the headers alone.
 func (s *subject) serve(w http.ResponseWriter, r *http.Request) {
-	arrived := now()
 	var j job
-	if _, err := io.Copy(io.Discard, r.Body); err != nil || json.Unmarshal([]byte(r.Header.Get("X-Job")), &j) != nil {
+	if err := json.Unmarshal([]byte(r.Header.Get("X-Job")), &j); err != nil {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}
 	c := s.callNamed(j.Call)
-	c.note(event{kind: began, at: arrived})
+	c.note(event{kind: began})
+	if _, err := io.Copy(io.Discard, r.Body); err != nil {
+		w.WriteHeader(http.StatusBadRequest)
+		return
+	}
 	// Imitate a timeout in the service: the service responds with an error, while the charge continues in the background.
 	if c.page {
 		s.background.Go(func() { s.charge(c, c.name) })
-		if j.FailStatus == uncaught {
+		if j.FailStatus == uncaught || j.FailStatus == uncaught429 {
 			panic(http.ErrAbortHandler)
 		}
 		w.WriteHeader(j.FailStatus)
@@ -32,6 +35,9 @@ func (s *subject) serve(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case !ok:
 		w.WriteHeader(http.StatusTooManyRequests)
+		return
+	case response.Error != "":
+		http.Error(w, response.Error, j.FailStatus)
 		return
 	case response.Abort && r.Close:
 		breakOffUnchunked(w, response)

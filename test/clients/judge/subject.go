@@ -44,6 +44,8 @@ type subject struct {
 	*trial
 	program
 	a, b                *process
+	processes           []*process
+	apiKey              string
 	records             *syllecta.Client // reads from the cluster directly, bypassing the gateways
 	bankServer, service *httptest.Server
 	journal             journal
@@ -70,28 +72,11 @@ func (s *subject) other(p *process) *process {
 // start starts the bank, the two client processes, and their gateways (proxies to the cluster that inject faults). The
 // caller must call stop even if start returns an error.
 func (s *subject) start() error {
-	s.journal.stories = map[string]*story{}
-	s.bankServer = httptest.NewServer(s.bank())
-	s.service = httptest.NewServer(http.HandlerFunc(s.serve))
-	s.a = &process{name: "a", subject: s, lease: shortLease}
-	s.b = &process{name: "b", subject: s, lease: longLease}
-	_, _, apiKey, err := s.cluster.NewTenant(s.ctx, types.NewTenant{})
-	if err != nil {
+	if err := s.open(); err != nil {
 		return err
 	}
-	if s.records, err = syllecta.New(syllecta.WithServers(s.cluster.Servers), syllecta.WithAPIKey(apiKey)); err != nil {
-		return err
-	}
-
-	for _, p := range []*process{s.a, s.b} {
-		p.gateway.process = p
-		p.gateway.wire.open = map[*conn]bool{}
-		p.env = []string{
-			"PATH=" + os.Getenv("PATH"), "SYLLECTA_API_KEY=" + apiKey,
-			fmt.Sprint("JUDGE_TIMEOUT_MS=", s.timeout.Milliseconds()), fmt.Sprint("JUDGE_LEASE_MS=", p.lease.Milliseconds()),
-			"JUDGE_OPTIONS=" + s.options,
-		}
-	}
+	s.a = s.addProcess("a", s.command, shortLease)
+	s.b = s.addProcess("b", s.command, longLease)
 	s.a.env = append(s.a.env, "SYLLECTA_SERVER="+s.a.gateway.listen(false).URL+","+s.a.gateway.listen(false).URL)
 	balancer := s.b.gateway.listen(true)
 	ca := filepath.Join(s.dir, s.name+".pem")
@@ -103,8 +88,33 @@ func (s *subject) start() error {
 	return errors.Join(s.a.start(), s.b.start())
 }
 
+// open starts the bank, and creates the tenant.
+func (s *subject) open() (err error) {
+	s.journal.stories = map[string]*story{}
+	s.bankServer = httptest.NewServer(s.bank())
+	s.service = httptest.NewServer(http.HandlerFunc(s.serve))
+	if _, _, s.apiKey, err = s.cluster.NewTenant(s.ctx, types.NewTenant{}); err != nil {
+		return err
+	}
+	s.records, err = syllecta.New(syllecta.WithServers(s.cluster.Servers), syllecta.WithAPIKey(s.apiKey))
+	return err
+}
+
+// addProcess returns a new process. The caller must give it the address of its gateway, and start it.
+func (s *subject) addProcess(name string, command []string, lease time.Duration) *process {
+	p := &process{name: name, subject: s, command: command, lease: lease}
+	p.gateway.process = p
+	p.gateway.wire.open = map[*conn]bool{}
+	p.env = []string{
+		"PATH=" + os.Getenv("PATH"), "SYLLECTA_API_KEY=" + s.apiKey,
+		fmt.Sprint("JUDGE_TIMEOUT_MS=", s.timeout.Milliseconds()), fmt.Sprint("JUDGE_LEASE_MS=", lease.Milliseconds()),
+	}
+	s.processes = append(s.processes, p)
+	return p
+}
+
 func (s *subject) stop() {
-	for _, p := range []*process{s.a, s.b} {
+	for _, p := range s.processes {
 		if l := p.current.Load(); l != nil {
 			l.Kill()
 		}
@@ -137,6 +147,8 @@ func (s *subject) place(name string, o order) order {
 		key:           o.key,
 		atMostOnce:    o.atMostOnce,
 		repeatable:    o.repeatable,
+		protection:    o.protection(),
+		declineIsSafe: o.listsDecline() || s.serves,
 		hasBankKey:    o.recipe == withKeys || o.recipe == cardAsKey,
 		paidWithin:    o.paidWithin(),
 		triesTwice:    o.triesTwice,
@@ -146,7 +158,8 @@ func (s *subject) place(name string, o order) order {
 		leaves:        o.leaves,
 		long:          o.long,
 		whole:         whole,
-		mustKeep:      o.shape == binary || o.shape == zeros || o.shape == latin1 || proxiedStream,
+		isTooLarge:    o.shape == large,
+		mustFinish:    o.shape == binary || o.shape == zeros || o.shape == latin1 || o.shape == large || proxiedStream,
 		proxied:       s.isProxy(),
 	})
 	s.orders.Store(o.key, o)

@@ -13,21 +13,13 @@ const askScript = `found=$(curl --fail --silent %s) || exit 1
 case $found in *'"receipt":""'*) exit 119 ;; esac
 echo "$found"`
 
-// runCommand charges an order by running curl under `syllecta once`. The environment variable JUDGE_OPTIONS holds further
-// flags from the documentation's examples: one list for --at-most-once, and one for --reconcile.
+// runCommand charges an order by running curl under `syllecta once`.
 func runCommand(binary string, j job) {
-	var flags struct{ AtMostOnce, Reconcile []string }
-	if err := json.Unmarshal([]byte(os.Getenv("JUDGE_OPTIONS")), &flags); err != nil {
-		say("failed", j, 0, err.Error())
-		return
-	}
 	args := []string{"once", "--scope=orders", "--key", j.Key, "--wait=1s", "--lease", ms(j.LeaseMs).String()}
 	if j.AtMostOnce {
 		args = append(args, "--at-most-once")
-		args = append(args, flags.AtMostOnce...)
 	} else {
 		args = append(args, "--reconcile", fmt.Sprintf(askScript, j.Bank))
-		args = append(args, flags.Reconcile...)
 	}
 	args = append(args, "--", "curl", "--fail", "--silent", "--max-time", fmt.Sprint(ms(j.GiveUpMs).Seconds()), "-X", "POST", j.Bank)
 

@@ -28,12 +28,12 @@ type job struct {
 }
 
 type script struct {
-	Receipt      string
-	Status       int
-	Headers      map[string]string
-	Parts        [][]byte
-	PauseMs      int64
-	Abort, Whole bool
+	Receipt, Error string
+	Status         int
+	Headers        map[string]string
+	Parts          [][]byte
+	PauseMs        int64
+	Abort, Whole   bool
 }
 
 var errDeclined = errors.New("declined")
@@ -83,9 +83,21 @@ func pay(client *syllecta.Client, j job) {
 		way = payWithKeys
 	}
 	if receipt, err := way(ctx, client, j); err != nil {
-		say("failed", j, 0, err.Error())
+		say("failed", j, 0, describe(err))
 	} else {
 		say("returned", j, 0, receipt)
+	}
+}
+
+// describe gives an error the code that it has in the other languages.
+func describe(err error) string {
+	switch {
+	case errors.Is(err, syllecta.ErrFingerprintMismatch):
+		return "fingerprint_mismatch"
+	case errors.Is(err, syllecta.ErrOutcomeUnknown):
+		return "outcome_unknown"
+	default:
+		return err.Error()
 	}
 }
 
@@ -150,7 +162,11 @@ func charge(ctx context.Context, j job, fence uint64) (script, error) {
 	if j.CancelMs == 0 {
 		ctx = context.WithoutCancel(ctx)
 	}
-	return askBank(ctx, http.MethodPost, j)
+	s, err := askBank(ctx, http.MethodPost, j)
+	if s.Error != "" {
+		return s, errors.New(s.Error)
+	}
+	return s, err
 }
 
 func askBank(ctx context.Context, method string, j job) (s script, err error) {

@@ -6,11 +6,18 @@ import (
 	"log"
 	"net"
 	"net/http"
-	"os"
 	"time"
+
+	"github.com/labstack/echo/v4"
 
 	syllecta "github.com/syllecta/syllecta/api/client"
 	"github.com/syllecta/syllecta/api/client/idempotency"
+)
+
+// These values of job.FailStatus leave an error to the framework.
+const (
+	uncaught    = -1
+	uncaught429 = -2
 )
 
 // serve starts a server with the middleware, and returns its URL.
@@ -18,9 +25,6 @@ func serve(client *syllecta.Client, framework string) string {
 	config := idempotency.Config{
 		Scope: "orders", Lease: variable("JUDGE_LEASE_MS"),
 		Principal: func(r *http.Request) string { return r.Header.Get("X-User") },
-	}
-	if err := json.Unmarshal([]byte(os.Getenv("JUDGE_OPTIONS")), &config); err != nil {
-		log.Fatal(err)
 	}
 	protect, err := idempotency.New(client, config)
 	if err != nil {
@@ -52,7 +56,9 @@ func respond(w http.ResponseWriter, r *http.Request) error {
 	case errors.Is(err, errDeclined):
 		w.WriteHeader(http.StatusTooManyRequests) // this status makes the middleware release the key
 		return nil
-	case err != nil && j.FailStatus < 0:
+	case err != nil && j.FailStatus == uncaught429:
+		return echo.NewHTTPError(http.StatusTooManyRequests)
+	case err != nil && j.FailStatus == uncaught:
 		return err
 	case err != nil:
 		w.WriteHeader(j.FailStatus)

@@ -10,9 +10,16 @@ import { Syllecta, SyllectaError, type Finding, type Work } from "syllecta"
 type Job = Record<"call" | "key" | "bank" | "fingerprint", string> &
   Record<"leaseMs" | "waitMs" | "blockMs" | "cancelMs" | "giveUpMs" | "failStatus", number> &
   Record<"atMostOnce" | "repeatable" | "safeErrors" | "anyCard" | "withKeys" | "books", boolean>
-type Script = { receipt: string; status: number; headers: Record<string, string>; parts: string[]; pauseMs: number; abort: boolean; whole: boolean }
+type Script = { receipt: string; error: string; status: number; headers: Record<string, string>; parts: string[]; pauseMs: number; abort: boolean; whole: boolean }
 
 class Declined extends Error {}
+
+// These values of failStatus leave an error to the framework.
+const UNCAUGHT = -1
+const UNCAUGHT_429 = -2
+
+/** Express and Fastify read the statusCode of an error, and Hono calls its getResponse. */
+const respond429 = (): Response => new Response(null, { status: 429 })
 
 const syllecta = new Syllecta({ timeoutMs: Number(process.env.JUDGE_TIMEOUT_MS) })
 
@@ -34,10 +41,12 @@ function askBank(method: string, job: Job, cancelled?: AbortSignal): Promise<Scr
 }
 
 /** charge blocks the event loop without using a processor. */
-function charge(job: Job, fence: number, cancelled?: AbortSignal): Promise<Script> {
+async function charge(job: Job, fence: number, cancelled?: AbortSignal): Promise<Script> {
   say("began", job.call, fence)
   if (job.blockMs > 0) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, job.blockMs)
-  return askBank("POST", job, cancelled)
+  const script = await askBank("POST", job, cancelled)
+  if (script.error) throw new Error(script.error)
+  return script
 }
 
 function once(job: Job, signal?: AbortSignal): Promise<string> {
@@ -95,7 +104,8 @@ function start(job: Job): void {
 /** statusAfter returns the status with which a handler responds to an error of the bank, unless the job leaves it uncaught. */
 function statusAfter(error: unknown, job: Job): number {
   if (error instanceof Declined) return 429
-  if (job.failStatus < 0) throw Object.assign(error as Error, { statusCode: 429 }) // as from Stripe's SDK, after its own retry
+  if (job.failStatus === UNCAUGHT) throw error
+  if (job.failStatus === UNCAUGHT_429) throw Object.assign(error as Error, { statusCode: 429, getResponse: respond429 })
   return job.failStatus
 }
 
@@ -105,7 +115,7 @@ async function pay(header: unknown): Promise<number> {
   return charge(job, 0).then(({ status }) => status, (error) => statusAfter(error, job))
 }
 
-const options = { scope: "orders", leaseMs: Number(process.env.JUDGE_LEASE_MS), principal: () => "ann", ...JSON.parse(process.env.JUDGE_OPTIONS || "{}") }
+const options = { scope: "orders", leaseMs: Number(process.env.JUDGE_LEASE_MS), principal: () => "ann" }
 
 const frameworks: Record<string, () => Promise<RequestListener>> = {
   async express() {

@@ -21,6 +21,10 @@ from syllecta import NOTHING_HAPPENED, Syllecta, current_lock
 
 Json = dict[str, Any]
 
+# These values of failStatus leave an error to the framework.
+UNCAUGHT = -1
+UNCAUGHT_429 = -2
+
 syllecta = Syllecta(timeout=int(os.environ["JUDGE_TIMEOUT_MS"]) / 1000)
 warnings.filterwarnings("ignore", ".*share the scope")
 
@@ -44,6 +48,8 @@ def ask_bank(method: str, job: Json) -> Json:
         if job["safeErrors"] and response.status != 200:
             raise RuntimeError("the bank has failed")
         script: Json = json.load(response)
+        if script["error"]:
+            raise RuntimeError(script["error"])
         return script
 
 
@@ -151,8 +157,12 @@ def status_after(error: Exception, job: Json) -> int:
     """Returns the status with which a handler responds to an error of the bank, unless the job leaves it uncaught."""
     if isinstance(error, Declined):
         return 429
-    if job["failStatus"] < 0:
+    if job["failStatus"] == UNCAUGHT:
         raise error
+    if job["failStatus"] == UNCAUGHT_429:
+        from starlette.exceptions import HTTPException
+
+        raise HTTPException(429) from error
     return int(job["failStatus"])
 
 
@@ -170,8 +180,8 @@ async def handle(request: Json, receive: object, send: Callable[[Json], Awaitabl
     try:
         script = await charge(job, 0)
     except Exception as error:
-        await send({"type": "http.response.start", "status": status_after(error, job), "headers": []})
-        return await send({"type": "http.response.body"})
+        # A response that is sent from this block would look like a framework's response to an uncaught exception.
+        script = {"status": status_after(error, job), "headers": {}, "parts": [], "abort": False, "whole": False}
     headers = [(name.lower().encode(), value.encode("latin-1")) for name, value in script["headers"].items()]
     await send({"type": "http.response.start", "status": script["status"], "headers": headers})
     for part in script["parts"]:
@@ -187,11 +197,7 @@ async def handle(request: Json, receive: object, send: Callable[[Json], Awaitabl
 def protected(framework: str) -> Any:
     from syllecta.asgi import IdempotencyMiddleware
 
-    manual = json.loads(os.environ["JUDGE_OPTIONS"])
     options = {"client": syllecta, "scope": "orders", "principal": lambda _: "ann", "lease": int(os.environ["JUDGE_LEASE_MS"]) / 1000}
-    options["at_most_once"] = manual["atMostOnce"]
-    if "releaseStatuses" in manual:
-        options["release_statuses"] = manual["releaseStatuses"]
     if framework == "asgi":
         return IdempotencyMiddleware(handle, **options)
     if framework == "django":
