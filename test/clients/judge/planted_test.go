@@ -31,13 +31,24 @@ var lockBugs = []bug{
 
 // failureBugs let an unnamed failure free the key, in each entrance. The proxy has the bug of the Go middleware.
 var failureBugs = []bug{
-	{"api/client/failure.go", "case r.safe(failure):", "case true:"},
+	{"api/client/failure.go", "&& r.safe(failure):", "&& true:"},
 	{"api/client/js/src/work.ts", "!isSafe(safeErrors, error)", "false"},
-	{"api/client/python/syllecta/_once.py", "not self.is_safe(error) or", "False or"},
-	{"api/client/idempotency/failure.go", "!slices.Contains(m.ReleaseStatuses, status)", "slices.Contains(m.ReleaseStatuses, 0)"},
-	{"api/client/js/src/failure-rule.ts", "!releaseStatuses.includes(status)", "false"},
-	{"api/client/python/syllecta/_failure_rule.py", "status not in self._release_statuses", "False"},
-	{"cmd/syllecta/internal/once/holder.go", "slices.Contains(h.ReleaseExitCodes, r.ExitCode)", "true"},
+	{"api/client/python/syllecta/_once.py", "is_safe = self.is_safe(error) if", "is_safe = True if"},
+	{"api/client/idempotency/failure.go", "slices.Contains(m.ReleaseStatuses, w.status)", "!slices.Contains(m.ReleaseStatuses, 0)"},
+	{"api/client/js/src/failure-rule.ts", "this.#options.releaseStatuses?.includes(status) === true", "true"},
+	{"api/client/python/syllecta/_failure_rule.py", "status in self._release_statuses", "True"},
+	{"cmd/syllecta/internal/once/holder.go", "slices.Contains(h.ReleaseExitCodes, r.ExitCode)", "!slices.Contains(h.ReleaseExitCodes, -1)"},
+}
+
+// defaultBugs give each language unsafe defaults: `once` guesses that an unlisted error is harmless, and the middleware repeats
+// a handler that has failed.
+var defaultBugs = []bug{
+	{"api/client/failure.go", "case r.safe == nil && !r.isProtected():", "case r.safe == nil:"},
+	{"api/client/js/src/work.ts", ": Boolean(atMostOnce || reconcile)", ": false"},
+	{"api/client/python/syllecta/_once.py", "else not is_protected", "else True"},
+	{"api/client/idempotency/idempotency.go", "config.AtMostOnce = !config.AtLeastOnce", "config.AtLeastOnce = !config.AtMostOnce"},
+	{"api/client/js/src/failure-rule.ts", "atMostOnce ?? true", "atMostOnce ?? false"},
+	{"api/client/python/syllecta/asgi.py", `setdefault("at_most_once", True)`, `setdefault("at_most_once", False)`},
 }
 
 // lateStartBugs let each client start the work at any time after its claim.
@@ -91,6 +102,20 @@ func TestPlantedFailureBugsAreFound(t *testing.T) {
 		each(subjects, func(s *subject) {
 			s.b.playEach(s.breaks(2, failUnnamed))
 			s.customers.Wait()
+		})
+	})
+}
+
+func TestPlantedDefaultsAreFound(t *testing.T) {
+	t.Chdir("..")
+	programs, err := plant(t, defaultBugs).programs()
+	assert.Must(t, err)
+	programs = slices.DeleteFunc(programs, func(p program) bool { return p.name == "proxy" || p.failuresOnly })
+	run(t, 1, programs, func(_ *trial, subjects []*subject) {
+		each(subjects, func(s *subject) {
+			s.a.playEach(s.breaks(2, func(p *process, _ *rand.Rand) bool {
+				return s.saw(failAfterCharge(p), charged)
+			}))
 		})
 	})
 }
