@@ -24,6 +24,9 @@
 // receipt within the lease, the search lag and ten seconds. Some customers of the lookup recipe never retry, so a periodic
 // job must book their payments. A run also fails if one of its faults did not happen.
 //
+// TestOldAndNewClientsShareKeys uses the same parts for another question. It builds the workers of release 0.16.0 from the git
+// history, and runs them beside today's on the same keys.
+//
 // # Workers
 //
 // The subjects run inside the programs in the directory workers, which have two modes. With the argument "once", a worker reads
@@ -49,6 +52,6 @@
 //	booked       the booking step has marked the order as paid; "value" is the receipt
 //
 // Workers read the client's timeout from the environment variable JUDGE_TIMEOUT_MS, and the middleware's lease from
-// JUDGE_LEASE_MS. JUDGE_OPTIONS has the options that say how to treat failures. manual.go takes those options from the examples
-// in the manual.
+// JUDGE_LEASE_MS. The middleware, the proxy and the command keep their defaults for failures, and `once` gets a list of safe
+// errors only if the job asks for one.
 package judge
