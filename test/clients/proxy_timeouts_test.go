@@ -37,6 +37,20 @@ func TestProxyBeforeATimeout(t *testing.T) {
 	}
 }
 
+func TestProxyBeforeAServiceThatIsSafeToRepeat(t *testing.T) {
+	t.Parallel()
+	service := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusInternalServerError)
+	}))
+	t.Cleanup(service.Close)
+	proxy, _ := newTenant(t).startProxy(t, service.Listener.Addr().String(), "--at-most-once=false")
+	for range 2 {
+		if status, body := placeOrder(browser, proxy, "again"); status != http.StatusInternalServerError {
+			t.Errorf("got %d %s, want the service's 500", status, body)
+		}
+	}
+}
+
 // startTimingOut starts a service that calls the bank under its framework's timeout, and returns its URL.
 func (tn tenant) startTimingOut(t *testing.T, framework string, bank http.Handler) string {
 	if framework == "go" {

@@ -62,14 +62,9 @@ func TestProxyParsesReleaseStatuses(t *testing.T) {
 	}
 }
 
-func TestProxyWithoutAListKeepsItsGuess(t *testing.T) {
+func TestProxyWithoutAListReleasesAfterNoStatus(t *testing.T) {
 	t.Parallel()
-	for keepsServerErrors, want := range map[bool]string{false: "[408 503]", true: "[408]"} {
-		var f proxyFlags
-		f.AtMostOnce = true
-		f.KeepServerErrors = keepsServerErrors
-		if err := f.checkReleaseStatuses(); fmt.Sprint(f.ReleaseStatuses) != want || err != nil {
-			t.Errorf("got %v (%v), want %s", f.ReleaseStatuses, err, want)
-		}
-	}
+	var f proxyFlags
+	assert.Must(t, f.checkReleaseStatuses())
+	assert.Equal(t, "the number of statuses", len(f.ReleaseStatuses), 0)
 }
