@@ -252,8 +252,9 @@ class Protected(Gateway):
         self.assertState("lapsed")
 
     def test_an_older_cluster_runs_no_protected_work_and_keeps_no_lock(self) -> None:
-        for self.fault, options in itertools.product((self.ignore_the_fields, self.reject_the_fields), self.MODES):
-            with self.subTest(self.fault.__name__, options=options):
+        for fault, options in itertools.product((self.ignore_the_fields, self.reject_the_fields), self.MODES):
+            self.fault = fault
+            with self.subTest(fault.__name__, options=options):
                 with self.assertRaisesRegex(syllecta.SyllectaError, "upgrade all nodes") as caught:
                     self.near.once(self.scope, key=str, **options)(self.fail)("k")
                 self.assertEqual(caught.exception.code, "upgrade_pending")
@@ -267,8 +268,9 @@ class Protected(Gateway):
         self.lapse()
 
     async def test_with_an_older_cluster_the_middleware_runs_its_handler_only_with_fail_open(self) -> None:
-        for self.fault, fail_open in itertools.product((self.ignore_the_fields, self.reject_the_fields), (False, True)):
-            with self.subTest(self.fault.__name__, fail_open=fail_open), self.assertLogs("syllecta") as logs:
+        for fault, fail_open in itertools.product((self.ignore_the_fields, self.reject_the_fields), (False, True)):
+            self.fault = fault
+            with self.subTest(fault.__name__, fail_open=fail_open), self.assertLogs("syllecta") as logs:
                 app = IdempotencyMiddleware(sending(b"paid"), self.near, scope=self.scope, principal=lambda _: "ann", fail_open=fail_open)
                 self.assertIn(b"paid" if fail_open else b'"status":503', (await post(app))[1])
                 self.assertIn("upgrade all nodes", logs.output[0])
