@@ -182,16 +182,19 @@ func TestMachinesFileOfTheLastRelease(t *testing.T) {
 	}
 
 	s.contains(s.sh(operator, upWithFile), "Nothing was changed")
-	s.contains(s.sh(operator, upWithPackage), "3 of 3 voters healthy")
+	s.contains(s.sh(operator, upWithPackage+" 2>&1 | tee out; ! grep raises out"), "3 of 3 voters healthy")
 	wantVersion("0.17.0")
 
 	s.contains(s.sh(operator, upWithFile+" --package "+old), "3 of 3 voters healthy")
 	wantVersion(last.Version())
 	s.contains(s.sh(operator, oldUp), "Nothing was changed") // the release still understands the file and the directory
 
-	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithPackage), "3 of 3 voters healthy")
+	raises := fmt.Sprintf("raises the feature level from %d to %d", last.Level(), fsm.FeatureLevel)
+	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithPackage+"--dry-run"), raises)
+	s.contains(s.sh(operator, upWithPackage), raises, "3 of 3 voters healthy")
 	wantVersion("0.17.0")
 	s.await("node1", fmt.Sprintf(`syllecta cluster status --json | grep '"featureLevel":%d,"role"'`, fsm.FeatureLevel))
+	s.refuses(operator, upWithFile+" --package "+old, fmt.Sprint("at feature level ", fsm.FeatureLevel))
 	stop()
 }
 

@@ -60,7 +60,11 @@ func (s *shop) upgradeWithAStop(t *testing.T, first int) {
 	for place := range first {
 		start(place)
 	}
-	s.wantFirstChangeAtTodaysLevel(t, first)
+	level := today.level
+	if first < len(s.urls) {
+		level = last.level // the missing node may return with the last release
+	}
+	s.wantFirstChangeAt(t, level, first)
 	s.wantSetup(t, before)
 	s.wantAllKept(t)
 	s.wantLockHeld(t)
@@ -79,13 +83,13 @@ func (s *shop) upgradeWithAStop(t *testing.T, first int) {
 	s.cli(t, today, "audit", "verify")
 }
 
-// wantFirstChangeAtTodaysLevel creates a tenant as soon as the starting nodes accept it. The audit log has the order of all changes,
+// wantFirstChangeAt creates a tenant as soon as the starting nodes accept it. The audit log has the order of all changes,
 // so it shows a rise of the level that came only a moment too late.
-func (c *cluster) wantFirstChangeAtTodaysLevel(t *testing.T, running int) {
+func (c *cluster) wantFirstChangeAt(t *testing.T, level uint32, running int) {
 	t.Helper()
 	c.ok(t, "POST /v1/admin/tenants", admin, object{"slug": "upgraded"})
 	for place := range running {
-		c.wantLevelOf(t, place, today.level)
+		c.wantLevelOf(t, place, level)
 	}
 	entries := c.ok(t, "GET /v1/admin/audit?limit=1000", admin, nil)["entries"].([]any)
 	assert.Equal(t, "the last action in the audit log", entries[len(entries)-1].(object)["action"], "tenant.create")
@@ -138,7 +142,7 @@ func TestTwoNodesUpgradedBesideAnOlderOne(t *testing.T) {
 		assert.Must(t, s.StartNode(1, today.binary(t)))
 		for place := range leftBehind {
 			assert.Must(t, testcluster.Poll(func() error { return s.Node(place).Ready(t.Context()) }))
-			s.wantLevelOf(t, place, today.level)
+			s.wantLevelOf(t, place, last.level)
 		}
 		eventually(t, "the old node to become unready", func() bool { return s.Node(leftBehind).Ready(t.Context()) != nil })
 		s.progress(t)
