@@ -133,7 +133,9 @@ func (c *simCluster) claimEverything(history *simHistory) {
 	for id := range keys {
 		waiting.Go(func() {
 			history.add(c.read(leader, time.Second, id))
-			o := c.propose(leader, 2*simLastWait, simClaim(id.Key, "last", time.Second), simLastWait)
+			claim := simClaim(id.Key, "last", time.Second)
+			claim.Reconcile = true // protected locks block all other claims
+			o := c.propose(leader, 2*simLastWait, claim, simLastWait)
 			history.add(o)
 			if o.err != nil {
 				c.t.Errorf("a claim failed in a healthy cluster: %v", o)

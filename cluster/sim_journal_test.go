@@ -176,6 +176,9 @@ func (j *simJournal) replay(t *testing.T) (index, digest uint64) {
 
 // simLock is who holds a key, as the journal tells it.
 type simLock struct {
+	owner      string
+	atMostOnce bool
+	shared     bool // another owner has held it before
 	token      fsm.Token
 	leaseEndMs int64
 	// protected is until when in true time nobody else may be granted the lock: the lease from when its holder asked.
@@ -259,6 +262,8 @@ func (l *simLedger) command(cmd fsm.Command, r fsm.Result) {
 		l.renew(c, r)
 	case fsm.Release:
 		l.release(c, r)
+	case fsm.Withdraw:
+		l.withdraw(c, r)
 	case fsm.Delete:
 		delete(l.locks, c.ID)
 		delete(l.records, c.ID)
@@ -293,7 +298,10 @@ func (l *simLedger) claim(c fsm.Claim, r fsm.Result) {
 			l.errorf("%v: a claim re-entered %x, held by %+v", c.ID, r.Token, lock)
 			return
 		}
+		lock.atMostOnce = r.AtMostOnce
 		l.protect(lock, c, r)
+	case r.Outcome == fsm.Blocked && (lock == nil || l.live(lock)):
+		l.errorf("%v: a claim is blocked without a lapsed lock: %+v", c.ID, lock)
 	case r.Outcome == fsm.Granted:
 		l.grant(c, r, lock)
 	case r.Outcome == fsm.InProgress && !l.live(lock):
@@ -301,12 +309,16 @@ func (l *simLedger) claim(c fsm.Claim, r fsm.Result) {
 	}
 }
 
-// grant checks that at most one token is live (L1), that none is taken over early (L2), and that fences rise (L4).
+// grant checks that at most one token is live (L1), that none is taken over early (L2), that fences rise (L4), and that only a
+// claim that reconciles takes a protected lock over (L7).
 func (l *simLedger) grant(c fsm.Claim, r fsm.Result, held *simLock) {
 	l.t.Helper()
 	if l.live(held) {
 		l.errorf("%v: %x is granted while %x is live until %d, and it is %d",
 			c.ID, r.Token, held.token, held.leaseEndMs, l.clockMs)
+	}
+	if held != nil && (held.atMostOnce || c.AtMostOnce) && !c.Reconcile {
+		l.errorf("%v: the protected lock %x is taken over by %x, which does not reconcile", c.ID, held.token, r.Token)
 	}
 	if held != nil {
 		if early := held.protected.Sub(l.entry.at); early > 0 {
@@ -323,7 +335,10 @@ func (l *simLedger) grant(c fsm.Claim, r fsm.Result, held *simLock) {
 		l.errorf("%v: fence %d is granted after %d", c.ID, r.Fence, l.fence)
 	}
 	l.fence = r.Fence
-	l.locks[c.ID] = &simLock{token: r.Token, leaseEndMs: r.LeaseEndMs}
+	l.locks[c.ID] = &simLock{
+		owner: c.Owner, token: r.Token, leaseEndMs: r.LeaseEndMs, atMostOnce: r.AtMostOnce,
+		shared: held != nil && (held.shared || held.owner != c.Owner),
+	}
 	l.protect(l.locks[c.ID], c, r)
 }
 
@@ -375,6 +390,21 @@ func (l *simLedger) renew(c fsm.Renew, r fsm.Result) {
 		lock.leaseEndMs = r.LeaseEndMs
 		lock.lease = time.Duration(c.LeaseMs) * time.Millisecond
 		lock.protected = l.journal.calls[identify(c)].Add(lock.lease)
+	}
+}
+
+func (l *simLedger) withdraw(c fsm.Withdraw, r fsm.Result) {
+	l.t.Helper()
+	lock := l.locks[c.ID]
+	holds := lock != nil && lock.owner == c.Owner
+	switch {
+	case holds != r.Existed:
+		l.errorf("%v: the withdrawal of %q found a lock: %v; it is held by %+v", c.ID, c.Owner, r.Existed, lock)
+	case holds && lock.shared:
+		lock.leaseEndMs = min(lock.leaseEndMs, l.clockMs)
+		lock.protected = time.Time{}
+	case holds:
+		delete(l.locks, c.ID)
 	}
 }
 

@@ -290,7 +290,11 @@ func (d *decoder) integer(dst *int64, name string, low, high int64) *problem.Pro
 	return nil
 }
 
+// boolean reads true or false. A null leaves dst as it is.
 func (d *decoder) boolean(dst *bool, name string) *problem.Problem {
+	if isNull, p := d.null(); isNull || p != nil {
+		return p
+	}
 	kind := d.json.PeekKind()
 	if kind != jsontext.KindTrue && kind != jsontext.KindFalse {
 		return d.expect(name, jsontext.KindTrue, "true or false")

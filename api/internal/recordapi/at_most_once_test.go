@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
 )
@@ -130,10 +131,12 @@ func TestBlockedClaimIsFinalAndFree(t *testing.T) {
 	}
 	assert.Equal(t, "the metric", apitest.Counted(t, k.server, "syllecta_blocked_claims_total"), claims)
 	k.node.Advance(10 * time.Second)
-	assert.Equal(t, "the claims that cause the warning", k.server.Facts().BlockedClaims, claims)
+	var facts cluster.APIFacts
+	k.server.Records.AddFacts(&facts)
+	assert.Equal(t, "the claims that cause the warning", facts.BlockedClaims, claims)
 
 	_, codes := apitest.SendBatch(t, k.server, k.apiKey, apitest.NewClaim(1), `{"claim":{"scope":"s","key":"k"}}`, apitest.NewClaim(2))
-	assert.Equal(t, "the results of a batch", codes, "- key_blocked -")
+	assert.Equal(t, "the results of a batch", codes, "ok key_blocked ok")
 	both := apitest.Call(t, k.server, "POST", "/v1/records", `{"records":[{"scope":"s","key":"k"},`+apitest.ClaimOf(1)+`]}`, apitest.AsTenant(k.apiKey))
 	assert.Contains(t, "the results of /v1/records", both.Body.String(), isBlocked, `"locked":false`)
 }
@@ -162,7 +165,7 @@ func TestProtectionNeedsLevel17(t *testing.T) {
 
 	_, codes := apitest.SendBatch(t, k.server, k.apiKey,
 		`{"claim":{"scope":"s","key":"k","atMostOnce":true}}`, apitest.NewClaim(1), `{"release":{"scope":"s","key":"1","owner":"a"}}`)
-	assert.Equal(t, "the results of a batch", codes, "upgrade_pending - upgrade_pending")
+	assert.Equal(t, "the results of a batch", codes, "upgrade_pending ok upgrade_pending")
 	assert.Contains(t, "a plain claim", k.claim(`"atMostOnce":false`), isFree)
 }
 
