@@ -9,9 +9,12 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/syllecta/syllecta/api/client"
@@ -318,7 +321,7 @@ func TestFailOpenIsOnlyForOutages(t *testing.T) {
 		{503, "outcome_unknown", "201 paid"},
 		{429, "usage_limit_exceeded", "201 paid"},
 		{507, "storage_full", "201 paid"},
-		{409, "upgrade_pending", "201 paid"},
+		{409, "upgrade_pending", "503"},
 		{401, "invalid_api_key", "503"},
 	} {
 		t.Run(tt.code, func(t *testing.T) {
@@ -336,6 +339,30 @@ func TestFailOpenIsOnlyForOutages(t *testing.T) {
 			}
 			expect(t, protect(t, c, Config{}, created), post("/", ""), "503")
 			expect(t, protect(t, c, Config{FailOpen: true}, created), post("/", ""), tt.want)
+		})
+	}
+}
+
+func TestFailOpenIsNotForAClusterThatIsTooOld(t *testing.T) {
+	t.Parallel()
+	const pending = `409 {"title":"refused","code":"upgrade_pending"}`
+	for name, responses := range map[string][]string{ // the last response is repeated
+		"it ignores atMostOnce":            {`200 {"locked":true,"token":"0f","leaseMs":60000}`},
+		"it refuses after a lost response": {"504 <html>", pending},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var requests atomic.Int64
+				cluster := transportFunc(func(r *http.Request) (*http.Response, error) {
+					next := min(int(requests.Add(1)), len(responses)) - 1
+					status, body, _ := strings.Cut(responses[next], " ")
+					return &http.Response{StatusCode: assert.MustGet(strconv.Atoi(status)), Request: r, Body: io.NopCloser(strings.NewReader(body))}, nil
+				})
+				c, err := client.New(client.WithServers("http://a"), client.WithAPIKey("k"), client.WithHTTPClient(&http.Client{Transport: cluster}))
+				assert.Must(t, err)
+				expect(t, protect(t, c, Config{FailOpen: true}, created), post("/", ""), "503")
+				assert.Must(t, c.Flush(t.Context()))
+			})
 		})
 	}
 }
