@@ -163,6 +163,18 @@ func TestAResponseThatFailsHalfwayIsACrash(t *testing.T) {
 	}
 }
 
+func TestAHandlerThatWritesNothing(t *testing.T) {
+	t.Parallel()
+	succeeds := protect(t, fake(t), Config{}, func(http.ResponseWriter, *http.Request) {})
+	expect(t, succeeds, post("/", ""), "200")
+	expect(t, succeeds, post("/", ""), "200 replayed")
+
+	c, clock := clienttest.New(t)
+	fails := protect(t, c, Config{}, func(_ http.ResponseWriter, r *http.Request) { NoteError(r.Context()) })
+	expect(t, fails, post("/", ""), "500")
+	expectBlocked(t, fails, clock, post("/", ""))
+}
+
 func TestServeMuxRedirects(t *testing.T) {
 	t.Parallel()
 	mux := http.NewServeMux()
