@@ -17,6 +17,12 @@ func hasParsedForm(r *http.Request, head []byte) bool {
 	return r.MultipartForm != nil || r.PostForm != nil && len(head) == 0
 }
 
+// isBodyLost reports whether outer middleware has consumed the body, and has left no form that could stand for it.
+func isBodyLost(r *http.Request, head []byte) bool {
+	isConsumed := r.ContentLength > 0 && len(head) == 0
+	return isConsumed && r.MultipartForm == nil && len(r.PostForm) == 0
+}
+
 // hashForm returns the hash of the fields and files that are already parsed. It does not read r.Body.
 func hashForm(r *http.Request) (string, error) {
 	sum := sha256.New()

@@ -58,6 +58,27 @@ func TestAParsedMultipartFormIsCompared(t *testing.T) {
 	expect(t, h, postMultipart("50", "one"), "200 replayed 50")
 }
 
+func TestAConsumedBodyIsRefused(t *testing.T) {
+	t.Parallel()
+	behindBodyReader := func(protected http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			io.Copy(io.Discard, r.Body)
+			protected.ServeHTTP(w, r)
+		})
+	}
+	h := protect(t, fake(t), Config{}, created)
+	expect(t, behindBodyReader(h), post("/", `{"amount":50}`), "500")
+	expect(t, behindBodyReader(behindCSRFCheck(h)), postForm("amount=50"), "500")
+	expect(t, behindBodyReader(h), post("/", ""), "201 paid")
+
+	byPath := func(r *http.Request, _ []byte) string { return r.URL.Path }
+	expect(t, behindBodyReader(protect(t, fake(t), Config{Fingerprint: byPath}, created)), post("/", `{"amount":50}`), "201 paid")
+
+	withoutFields := post("/", "--b--\r\n")
+	withoutFields.Header.Set("Content-Type", "multipart/form-data; boundary=b")
+	expect(t, behindCSRFCheck(protect(t, fake(t), Config{}, created)), withoutFields, "201 paid")
+}
+
 func TestAFingerprintDecidesAboutAParsedForm(t *testing.T) {
 	t.Parallel()
 	byAmount := func(r *http.Request, _ []byte) string { return r.PostForm.Get("amount") }
