@@ -51,9 +51,9 @@ const maxClaims = 8
 // These constants limit how long a call waits before it exits, while the client tries in the background to free the key.
 const (
 	flushTime = 15 * time.Second
-	// atMostOnceFlushTime applies with --at-most-once. It is longer, because a later call does not simply take over such a
-	// lock when it lapses. If the lock is not freed, it can block the key until its TTL ends.
-	atMostOnceFlushTime = time.Minute
+	// protectedFlushTime applies with --at-most-once or --reconcile. It is longer, because a later call does not simply take
+	// over such a lock when it lapses. If the lock is not freed, it can block the key until its TTL ends.
+	protectedFlushTime = time.Minute
 	// signalledFlushTime applies once the call's context has ended.
 	signalledFlushTime = time.Second
 )
@@ -122,8 +122,8 @@ func (call *Call) Run(ctx context.Context, c *client.Client, command []string) (
 func (call *Call) flush(ctx context.Context, c *client.Client) {
 	// Waiting for longer than one lease is useless, because the lock has lapsed by then, and the next call can take it over.
 	limit := min(call.Lease, flushTime)
-	if call.AtMostOnce {
-		limit = atMostOnceFlushTime
+	if call.isProtected() {
+		limit = protectedFlushTime
 	}
 
 	flushing, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
