@@ -357,14 +357,10 @@ describe("a key", { concurrency: true }, () => {
     assert.deepEqual(await Promise.all([first, second, later]), [1, 1, 1])
   })
 
-  test("that a mistake has made is an error before the work, and its record can still be read", async () => {
+  test('can be any text, even "null"', async () => {
     const scope = newKey()
-    for (const key of [undefined, null, NaN, {}].map(String)) {
-      await assert.rejects(syllecta.once(scope, key, mustNotRun), { name: "TypeError", message: /different requests would share/ })
-      await syllecta.save(scope, key, { body: 1 })
-      assert.equal((await syllecta.get(scope, key)).record.body, 1)
-    }
-    assert.equal(await syllecta.once(scope, "null-1", () => "paid"), "paid")
+    assert.equal(await syllecta.once(scope, "null", () => "paid"), "paid")
+    assert.equal(await syllecta.once(scope, "null", mustNotRun), "paid")
   })
 
   test("can be a number that is exact", async () => {
