@@ -51,8 +51,15 @@ describe("adapters", { concurrency: true }, () => {
     assert.equal(await keyed("ann", newKey()), "ran")
   })
 
-  test("guard: a meaningless key or run is an error", async () => {
-    await assert.rejects(guard(syllecta, { tool: "mail", key: () => "undefined" }, mustNotRun)(), /key is "undefined"/)
+  test("guard: with run, a Map or a Set in the argument is an error, unless toJSON replaces it", async () => {
+    const mail = guard(syllecta, { tool: "mail", run: newKey() }, (_args: object) => "ran")
+    for (const args of [new Map([["to", "ann"]]), { lists: [{ to: new Set(["ann"]) }] }]) {
+      await assert.rejects(mail(args), { name: "TypeError", message: /a Map or a Set/ })
+    }
+    assert.equal(await mail({ to: Object.assign(new Set(["ann"]), { toJSON: () => ["ann"] }) }), "ran")
+  })
+
+  test("guard: a meaningless run is an error", async () => {
     await assert.rejects(guard(syllecta, { tool: "mail", run: () => "undefined" }, mustNotRun)(), /run must return/)
   })
 
