@@ -267,12 +267,12 @@ class Protected(Gateway):
         self.assertRaisesRegex(syllecta.SyllectaError, "upgrade", self.near.claim, self.scope, "k", lease=0, at_most_once=True)
         self.lapse()
 
-    async def test_with_an_older_cluster_the_middleware_runs_its_handler_only_with_fail_open(self) -> None:
+    async def test_with_an_older_cluster_the_middleware_runs_no_handler_even_with_fail_open(self) -> None:
         for fault, fail_open in itertools.product((self.ignore_the_fields, self.reject_the_fields), (False, True)):
             self.fault = fault
             with self.subTest(fault.__name__, fail_open=fail_open), self.assertLogs("syllecta") as logs:
                 app = IdempotencyMiddleware(sending(b"paid"), self.near, scope=self.scope, principal=lambda _: "ann", fail_open=fail_open)
-                self.assertIn(b"paid" if fail_open else b'"status":503', (await post(app))[1])
+                self.assertIn(b'"status":503', (await post(app))[1])
                 self.assertIn("upgrade all nodes", logs.output[0])
 
 
