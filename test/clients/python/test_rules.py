@@ -4,6 +4,7 @@ import asyncio
 import atexit
 import base64
 import contextlib
+import hashlib
 import itertools
 import json
 import os
@@ -531,6 +532,13 @@ class Replays(ClusterTest):
         for sent in {b"x-name": b"M\xfcller", b"x-city": "Köln".encode()}, {b"x-long": "ü".encode() * 3000, b"x-name": b"\xfc"}:
             headers, _ = await self.replay(sending(b"1", [*sent.items(), (b"syllecta-bytes", b"x-name=" + base64.b64encode(b"no"))]))
             self.assertEqual({name: value for name, value in headers.items() if name.startswith((b"x-", b"syllecta"))}, sent)
+
+    async def test_a_record_s_own_headers_are_not_replayed(self) -> None:
+        app = IdempotencyMiddleware(self.fail, self.client, scope=self.scope, principal=lambda _: "ann")
+        key = hashlib.sha256(b"ann").hexdigest()[:32] + ":k"
+        saved = {"syllecta-body": "json", "syllecta-form": "0f", "Syllecta-Later": "1", "x-name": "ann"}
+        self.client.claim(self.scope, key).lock.complete(1, headers=saved)
+        self.assertEqual(await post(app), ({b"x-name": b"ann", b"idempotent-replayed": b"true", b"content-length": b"1"}, b"1"))
 
     async def test_a_stream_that_broke_off_is_not_saved_though_a_middleware_has_closed_it(self) -> None:
         for layers, breaks in itertools.product(range(4), (True, False)):

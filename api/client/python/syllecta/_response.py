@@ -23,10 +23,13 @@ _FORM = "syllecta-body"
 _REQUEST = "syllecta-request"
 _BYTES = "syllecta-bytes"
 _NEVER_SAVED = {
-    *("set-cookie", "authorization", "ratelimit", "date", "content-length", "idempotent-replayed", _FORM, _REQUEST, _BYTES),
+    *("set-cookie", "authorization", "ratelimit", "date", "content-length", "idempotent-replayed"),
     *("connection", "keep-alive", "proxy-authenticate", "proxy-connection", "te", "trailer", "transfer-encoding", "upgrade"),
 }
-_NEVER_SAVED_PREFIXES = ("ratelimit-", "x-ratelimit-", "x-rate-limit-")  # a replay would report an outdated limit
+_NEVER_SAVED_PREFIXES = (
+    *("ratelimit-", "x-ratelimit-", "x-rate-limit-"),  # a replay would report an outdated limit
+    "syllecta-",  # the record's own headers, also those that only another client writes
+)
 
 
 def join_headers(lines: Iterable[tuple[bytes, bytes]]) -> dict[str, bytes]:
