@@ -40,6 +40,16 @@ def passing(app):
     return BaseHTTPMiddleware(app, lambda request, call_next: call_next(request))
 
 
+def catching(status):
+    async def dispatch(request, call_next):
+        try:
+            return await call_next(request)
+        except KeyError:
+            return Response(TEXT, status)
+
+    return lambda app: BaseHTTPMiddleware(app, dispatch)
+
+
 async def send(app, url="/pay", method="POST", headers=None, **request):
     async with httpx.AsyncClient(transport=httpx.ASGITransport(app, raise_app_exceptions=False), base_url="http://shop") as http:
         return await http.request(method, url, headers={"idempotency-key": "k", **(headers or {})}, **request)
@@ -122,18 +132,10 @@ class ReleaseStatuses(MiddlewareTest):
                 self.assertEqual(got, [status, 409 if handler is raises else status])
 
     async def test_an_exception_that_the_program_turns_into_a_status_blocks_the_key(self):
-        def catching(app):
-            async def dispatch(request, call_next):
-                try:
-                    return await call_next(request)
-                except KeyError:
-                    return Response(status_code=429)
-
-            return BaseHTTPMiddleware(app, dispatch)
-
-        for layers in self.cases([[], [passing], [catching]]):
+        limiting = catching(429)
+        for layers in self.cases([[], [passing], [limiting]]):
             app = self.shop(lambda: {}[0], self.protect, *layers)
-            if catching not in layers:
+            if limiting not in layers:
                 app.add_exception_handler(KeyError, lambda *_: Response(status_code=429))
             self.assertEqual([(await send(app)).status_code for _ in range(2)], [429, 409])
 
@@ -241,6 +243,24 @@ class Responses(MiddlewareTest):
                 response = await send(app, headers={"accept-encoding": accepted})
                 self.assertEqual((response.content, response.headers.get("content-encoding")), (TEXT, encoding))
             self.assertEqual(len(self.runs), 1)
+
+    async def test_an_error_that_becomes_an_ordinary_response_is_saved(self):
+        def invalid(amount: int):
+            self.fail("the request has no amount")
+
+        def missing():
+            raise HTTPException(404)
+
+        def declined():
+            raise KeyError
+
+        orders = [], [passing], [GZipMiddleware, passing]  # the last makes a stream without a length
+        for (handler, status), layers in self.cases(itertools.product([(invalid, 422), (missing, 404), (declined, 402)], orders)):
+            with self.subTest(status, layers=len(layers)):
+                app = self.shop(handler, self.protect, *layers, catching(402))
+                first, retry = await send(app), await send(app)
+                self.assertEqual([summary(first), summary(retry)], [(status, False), (status, True)])
+                self.assertEqual(retry.content, first.content)
 
     async def test_what_a_replay_decodes(self):
         for encoding, body, decoded in self.cases([
