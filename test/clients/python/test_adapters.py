@@ -123,7 +123,7 @@ class ASGI(ClusterTest):
                 self.assertNotIn(b"value_not_kept", body)  # which would say that the work is done
 
     async def test_a_meaningless_principal_or_fingerprint_is_rejected_before_the_handler(self):
-        for text in str(None), str(object()), "undefined", "[object Object]":
+        for text in str(None), str(object()), str(hashlib.sha256()), "undefined", "[object Object]":
             with self.subTest(text):
                 with self.assertRaisesRegex(ValueError, "principal returned"):
                     await post(self.protect(self.fail, text))

@@ -84,6 +84,14 @@ class Fingerprints(ClusterTest):
                 self.assertRaisesRegex(TypeError, "return a string", self.payer(self.client, "k", at_most_once=at_most_once), given)
                 self.assertState("absent")
 
+    def test_the_text_of_such_an_object_is_rejected_too(self):
+        for at_most_once, given in itertools.product((False, True), (str(object()), str(hashlib.sha256()))):
+            with self.subTest(given, at_most_once=at_most_once):
+                key = uuid4()
+                self.assertRaisesRegex(ValueError, "address", self.payer(self.client, key, at_most_once=at_most_once), given)
+                self.assertState("absent", str(key))
+        self.check(self.client, "<b>0x1f</b>", "None", "<b>0x1f</b>", at_most_once=False)
+
     async def test_claims_and_coroutines(self):
         async def work(_):
             return "again"
