@@ -146,7 +146,7 @@ func (x *exchange) wantRun(t *testing.T) {
 
 // unreplayedHeaders are the headers in the tests that only the first caller gets.
 var unreplayedHeaders = []string{
-	"set-cookie", "authorization", "ratelimit", "ratelimit-policy", "x-ratelimit-remaining", "x-rate-limit-reset",
+	"set-cookie", "authorization", "ratelimit", "ratelimit-policy", "x-ratelimit-remaining", "x-rate-limit-reset", "syllecta-later",
 }
 
 func (x *exchange) wantReplay(t *testing.T, body []byte) {
