@@ -22,6 +22,7 @@ import httpx
 import syllecta
 from cluster import PATIENCE, ClusterTest, eventually
 from starlette.middleware.base import BaseHTTPMiddleware
+from starlette.responses import Response
 from syllecta import NOTHING_HAPPENED, FingerprintMismatch, LockLost, OutcomeUnknown, Syllecta, Unavailable, ValueNotKept, current_lock
 from syllecta.asgi import IdempotencyMiddleware
 
@@ -550,4 +551,17 @@ class Replays(ClusterTest):
                 await post(protected)
                 headers, body = await post(protected)
                 self.assertEqual(b"idempotent-replayed" in headers, not breaks)
+                self.assertIn(b'"code":"in_progress"' if breaks else b"part", body)
+
+    async def test_a_stream_that_broke_off_is_not_saved_though_a_middleware_has_measured_it(self) -> None:
+        async def log_body(request: Any, call_next: Any) -> Response:
+            response = await call_next(request)
+            return Response(b"".join([part async for part in response.body_iterator]), response.status_code)
+
+        for breaks in True, False:
+            with self.subTest(breaks=breaks):
+                app = BaseHTTPMiddleware(sending(b"part", breaks=breaks), log_body)
+                protected = IdempotencyMiddleware(app, self.client, scope=f"{self.scope}-{breaks}", principal=lambda _: "ann")
+                await post(protected)
+                _, body = await post(protected)
                 self.assertIn(b'"code":"in_progress"' if breaks else b"part", body)
