@@ -33,7 +33,7 @@ func encodeValue[T any](value T, encode func(T) ([]byte, error)) (body []byte, e
 		}
 	}()
 	if encode == nil {
-		return json.Marshal(value)
+		return json.Marshal(encodable(value))
 	}
 	if body, err = encode(value); err == nil && !isJSON(body) {
 		err = errors.New("the encoder did not return JSON")

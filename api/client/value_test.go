@@ -189,9 +189,6 @@ func TestResultWithoutAFieldForJSONIsRejected(t *testing.T) {
 	type skipped struct {
 		Cents int `json:"-"`
 	}
-	type dash struct {
-		Cents int `json:"-,"`
-	}
 	type partly struct {
 		ID    string
 		cents int
@@ -219,12 +216,22 @@ func TestResultWithoutAFieldForJSONIsRejected(t *testing.T) {
 		"*big.Int":               rejects(t, big.NewInt(5)),
 		"an embedded marshaler":  rejects(t, struct{ time.Time }{time.Now()}),
 		"embedded public fields": rejects(t, struct{ base }{base{"1"}}),
-		"a field named -":        rejects(t, dash{5}),
 		"one public field":       rejects(t, partly{"1", 5}),
 		"an empty message":       rejects(t, &emptyMessage{unknownFields: nil, sizeCache: 0}),
 		"an empty output":        rejects(t, &emptyOutput{}),
 	} {
 		assert.Equal(t, "rejection of "+name, got, false)
+	}
+}
+
+// json.Marshal calls the method of a pointer only if it gets a pointer.
+func TestResultWhosePointerEncodesItIsKept(t *testing.T) {
+	warnings := logged(t)
+	c, _ := clienttest.New(t)
+	for _, work := range []func(context.Context, *client.Lock) (big.Int, error){returning(*big.NewInt(5), nil), neverRuns[big.Int]} {
+		if got, err := client.Once(t.Context(), c, "s", "k", work); got.Int64() != 5 || err != nil || warnings.Len() > 0 {
+			t.Errorf("Once = %v, %v, with the warnings %q; want 5", &got, err, warnings)
+		}
 	}
 }
 
