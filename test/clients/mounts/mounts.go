@@ -34,7 +34,7 @@ func Gin(router *gin.Engine, protect func(http.Handler) http.Handler) {
 			c.Writer, c.Request = gin.CreateTestContextOnly(w, router).Writer, r // gin has no other way to wrap a writer
 			c.Status(outer.Status())
 			c.Next()
-			if len(c.Errors) > 0 && (c.IsAborted() || !c.Writer.Written()) {
+			if len(c.Errors) > 0 && (c.IsAborted() || !c.Writer.Written() || c.Writer.Status() >= 300) {
 				idempotency.NoteError(r.Context())
 			}
 			if len(c.Errors) > 0 && !c.Writer.Written() && c.Writer.Status() == http.StatusOK {
