@@ -299,22 +299,19 @@ func TestWithdrawal(t *testing.T) {
 	short := client.Lease(5 * time.Second) // lapses in the outage
 	for name, c := range map[string]struct {
 		options           []client.ClaimOption
-		doubt, writeOnly  bool
+		doubt             bool
 		arrivesAfterwards bool
 		want              string
 	}{
-		"live":                     {want: "absent"},
-		"lapsed":                   {options: []client.ClaimOption{short}, want: "absent"},
-		"at most once":             {options: []client.ClaimOption{short, client.AtMostOnce()}, want: "absent"},
-		"write-only":               {writeOnly: true, want: "absent"},
-		"write-only, for ever":     {options: []client.ClaimOption{client.Lease(0)}, writeOnly: true, want: "absent"},
-		"write-only, at most once": {options: []client.ClaimOption{short, client.AtMostOnce()}, writeOnly: true, want: "absent"},
-		"write-only, lapsed":       {options: []client.ClaimOption{short}, writeOnly: true, want: "absent"},
-		"another's doubt":          {doubt: true, want: "lapsed"},
-		"another's doubt, lapsed":  {options: []client.ClaimOption{short}, doubt: true, want: "lapsed"},
-		"a reconciler's doubt":     {options: []client.ClaimOption{client.AtMostOnce(), finds("", nil)}, doubt: true, want: "lapsed"},
-		"the user's owner":         {options: []client.ClaimOption{client.Owner("me")}, want: "locked"},
-		"late":                     {arrivesAfterwards: true, want: "absent"},
+		"live":                    {want: "absent"},
+		"lapsed":                  {options: []client.ClaimOption{short}, want: "absent"},
+		"at most once":            {options: []client.ClaimOption{short, client.AtMostOnce()}, want: "absent"},
+		"for ever":                {options: []client.ClaimOption{client.Lease(0)}, want: "absent"},
+		"another's doubt":         {doubt: true, want: "lapsed"},
+		"another's doubt, lapsed": {options: []client.ClaimOption{short}, doubt: true, want: "lapsed"},
+		"a reconciler's doubt":    {options: []client.ClaimOption{client.AtMostOnce(), finds("", nil)}, doubt: true, want: "lapsed"},
+		"the user's owner":        {options: []client.ClaimOption{client.Owner("me")}, want: "locked"},
+		"late":                    {arrivesAfterwards: true, want: "absent"},
 	} {
 		behindGateway(t, name, func(g *gateway) {
 			if c.doubt {
@@ -332,7 +329,7 @@ func TestWithdrawal(t *testing.T) {
 				})
 				if g.within(18 * time.Second) {
 					return 503, `{"title":"no majority","code":"outcome_unknown"}`
-				} else if route == readRoute && c.writeOnly {
+				} else if route == readRoute { // the API key need not be allowed to read
 					return 403, forbidden
 				}
 				return 0, ""
@@ -503,11 +500,10 @@ func TestAnotherRequestWithReconcile(t *testing.T) {
 		"the bank is down": {finds("", errDeclined), time.Minute, "", errDeclined, "locked old"},
 		"its lock is live": {finds("", nil), time.Second / 2, "", client.ErrFingerprintMismatch, "locked old"},
 	} {
-		for variant := range 4 {
-			atMostOnce, writeOnly := variant&1 != 0, variant&2 != 0
-			behindGateway(t, fmt.Sprint(name, atMostOnce, writeOnly), func(g *gateway) {
+		for _, atMostOnce := range []bool{false, true} {
+			behindGateway(t, fmt.Sprint(name, atMostOnce), func(g *gateway) {
 				g.fault = func(route, _ string, _ func()) (int, string) {
-					if route == readRoute && writeOnly {
+					if route == readRoute { // the API key need not be allowed to read
 						return 403, forbidden
 					}
 					return 0, ""
