@@ -36,7 +36,26 @@ class RefusalsController {
   }
 }
 
-@Module({ controllers: [ShipmentsController, RefusalsController] })
+@Controller("exports")
+class ExportsController {
+  @Post("whole")
+  @UseInterceptors(idempotent)
+  async whole(@Res() response: Response) {
+    response.write("a,b\n")
+    await setImmediate()
+    response.end()
+  }
+
+  @Post("broken")
+  @UseInterceptors(idempotent)
+  async broken(@Res() response: Response) {
+    response.write("a,b\n")
+    await setImmediate()
+    throw new Error("broken")
+  }
+}
+
+@Module({ controllers: [ShipmentsController, RefusalsController, ExportsController] })
 class Shop {}
 
 const app = await NestFactory.create(Shop, { logger: false })
@@ -121,6 +140,17 @@ test("a 429 that the handler sends releases the key", async () => {
   assert.equal(await refuse(), 1)
   assert.equal(await refuse(), 2)
 })
+
+for (const [route, status] of [["whole", 201], ["broken", 409]] as const) {
+  test(`the retry of a ${route} stream receives ${status}`, async () => {
+    const init = { method: "POST", headers: { "idempotency-key": newKey(), "content-type": "application/json", "x-user": "ann" }, body: "{}" }
+    const send = () => fetch(new URL(`/exports/${route}`, url), init)
+    assert.equal(await (await send()).text(), "a,b\n")
+    const retry = await send()
+    assert.equal(retry.status, status)
+    assert.equal(retry.headers.has("idempotent-replayed"), route === "whole")
+  })
+}
 
 /** startWrappedShop starts an app with an outer interceptor and an exception filter. Neither checks whether a response was already sent. */
 async function startWrappedShop(guard = authenticate) {
