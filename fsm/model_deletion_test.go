@@ -11,6 +11,15 @@ import (
 type modelDeletion struct {
 	Deletion
 	older map[*modelRecord]bool
+	// withdrawn are the locks that a withdrawal has let lapse since the beginning. If that was in the same millisecond, the lock
+	// counts as lapsed from the start, but the search may have passed it while it was live.
+	withdrawn map[*modelRecord]bool
+}
+
+func (o *model) noteWithdrawal(id RecordID, r *modelRecord) {
+	for _, x := range o.deletions.running {
+		x.withdrawn[r] = id.Scope == x.Scope && strings.HasPrefix(id.Key, x.Prefix)
+	}
 }
 
 // modelDeletions is the model's part of deletions.
@@ -29,7 +38,7 @@ func (o *model) beginDeletion(x Deletion) Result {
 	for id, r := range o.records {
 		older[r] = id.Scope == x.Scope && strings.HasPrefix(id.Key, x.Prefix)
 	}
-	o.deletions.running = append(o.deletions.running, &modelDeletion{x, older})
+	o.deletions.running = append(o.deletions.running, &modelDeletion{x, older, make(map[*modelRecord]bool)})
 	return Result{Outcome: Deleted, Count: x.Number}
 }
 
@@ -75,13 +84,18 @@ func (o *model) deletionStep(c DeletionStep) Result {
 	}
 	x, result := s.running[at], Result{Outcome: OK}
 	for id, r := range o.records {
-		if id.Tenant != x.Tenant || o.find(id) == nil || !c.Last && !slices.Contains(c.Records, RecordPosition{id.Scope, id.Key}) {
+		named := slices.Contains(c.Records, RecordPosition{id.Scope, id.Key})
+		if id.Tenant != x.Tenant || o.find(id) == nil || !c.Last && !named {
 			continue
+		}
+		takesLock := x.older[r]
+		if x.withdrawn[r] {
+			takesLock = named
 		}
 		switch {
 		case r.completed != nil && (x.Whole || x.older[r]):
 			x.Records++
-		case x.Whole || x.older[r] && r.leaseEnd <= x.startedMs:
+		case x.Whole || takesLock && r.leaseEnd <= x.startedMs:
 			x.Locks++
 		default:
 			continue

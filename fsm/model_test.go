@@ -276,6 +276,7 @@ func (o *model) withdraw(c Withdraw) Result {
 		o.set(c.ID, nil)
 	case o.now < r.leaseEnd:
 		r.leaseMs, r.leaseEnd = 1_000, o.now
+		o.noteWithdrawal(c.ID, r)
 	}
 	return Result{Outcome: OK, Existed: true}
 }
