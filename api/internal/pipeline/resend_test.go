@@ -36,6 +36,8 @@ func TestWhichRequestsAreSentAgain(t *testing.T) {
 		"POST /v1/batch":                          {sentRefusable, "same owner"},
 		"POST /v1/record/renew":                   {sentRefusable, safe},
 		"POST /v1/record/release":                 {sentRefusable, safe},
+		"POST /v1/releases":                       {sentRefusable, safe},
+		"POST /v1/admin/tenants/:tenant/releases": {sentRefusable, safe},
 		"PUT /v1/record":                          {sentRefusable, safe},
 		"PUT /v1/record without a token":          {sentIfUnapplied, readFirst},
 		"DELETE /v1/record":                       {sentOnce, readFirst},
