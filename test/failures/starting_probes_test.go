@@ -253,6 +253,9 @@ var competition = map[string]string{
 	"replays": "rate_limited", "ignores": "rate_limited", "erasures": "rate_limited", "snapshot": "change_pending",
 }
 
+// tooManyChanges is in the rejection by a limit that no state changes. Probes that are repeated after `busy` can use it up.
+const tooManyChanges = "changes to a tenant's sources, API keys and settings are limited"
+
 // apiProbe follows redirects, as curl -L does. The essence of a response is its status, its error code and the signs of its state.
 func apiProbe(name, key, method, path, body, want string, fields ...string) probe {
 	var bytes []byte
@@ -264,7 +267,7 @@ func apiProbe(name, key, method, path, body, want string, fields ...string) prob
 		client.Bulk = true // many of these requests are malformed on purpose
 		a := client.Call(method, path, bytes, fields...)
 		segment := path[strings.LastIndex(path, "/")+1:]
-		if !a.Told() || a.Code != "" && a.Code == competition[segment] {
+		if !a.Told() || a.Code != "" && a.Code == competition[segment] || strings.Contains(string(a.Body), tooManyChanges) {
 			return undecided
 		}
 		signs := signsOfState.FindAllString(string(a.Body), -1)
