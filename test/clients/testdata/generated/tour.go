@@ -45,7 +45,7 @@ func claim(key string) *api.Claim {
 }
 
 func renewal(key, token string) *api.HeldLock {
-	return &api.HeldLock{Scope: "orders", Key: &key, Token: token, LockMs: api.PtrInt32(90000)}
+	return &api.HeldLock{Scope: "orders", Key: &key, Token: &token, LockMs: api.PtrInt32(90000)}
 }
 
 func result(key, token string) *api.Completion {
@@ -93,7 +93,7 @@ func runBatches() {
 		{Renew: renewal("b", toSave)},
 		{Save: result("b", toSave)},
 		{Save: result("lost", wrongToken)},
-		{Release: &api.HeldLock{Scope: "orders", Key: api.PtrString("c"), Token: toRelease}},
+		{Release: &api.HeldLock{Scope: "orders", Key: api.PtrString("c"), Token: &toRelease}},
 	}}).Execute()).Results
 	fmt.Printf("batch: locked %t, cached %t, renewed %d, saved %t, rejected %d %s, released %t\n",
 		results[0].GetLocked(), results[1].GetCached(), results[2].GetLeaseMs(), results[3].HasExpiresAt(),
