@@ -14,7 +14,7 @@ import (
 // hasParsedForm reports whether outer middleware, such as a CSRF check, may have consumed the body by parsing its form. The
 // form then has to tell requests apart. head is what was left of the body.
 func hasParsedForm(r *http.Request, head []byte) bool {
-	return r.MultipartForm != nil || r.PostForm != nil && len(head) == 0
+	return r.MultipartForm != nil || (r.PostForm != nil && len(head) == 0)
 }
 
 // isBodyLost reports whether outer middleware has consumed the body, and has left no form that could stand for it.
