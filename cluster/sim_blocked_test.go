@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"errors"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -63,28 +62,6 @@ func TestSimWithdrawalWakesAWaiter(t *testing.T) {
 		c.propose(leader, time.Second, fsm.Withdraw{ID: holder.ID, Owner: holder.Owner}, 0)
 		if o := <-answer; o.result.Outcome != fsm.Granted || o.ret.Sub(o.call) > 2*time.Second {
 			t.Errorf("want the lock at once: %v", o)
-		}
-	})
-}
-
-// TestSimProtectedClaimIsRefusedBelowItsLevel: at the lower level, the result of an older client would count as another request's.
-func TestSimProtectedClaimIsRefusedBelowItsLevel(t *testing.T) {
-	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		c := newSimCluster(t, 1, 1)
-		c.nodes[0].limit = fsm.BaseLevel
-		c.form()
-		leader := c.waitLeader()
-		older := simClaim("k", "older", time.Minute)
-		older.Fingerprint = "f#0123456789abcdef"
-		c.propose(leader, time.Second, older, 0)
-		assert.Equal(t, "the save", c.propose(leader, time.Second, simComplete("k", older.Token), 0).result.Outcome, fsm.Stored)
-
-		retry := simClaim("k", "newer", time.Minute)
-		retry.Fingerprint, retry.AtMostOnce = "f", true
-		o := c.propose(leader, time.Second, retry, 0)
-		if refusal, ok := errors.AsType[*Refusal](o.err); !ok || refusal.Reason != ReasonUpgradePending {
-			t.Errorf("want upgrade_pending: %v", o)
 		}
 	})
 }

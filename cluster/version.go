@@ -11,7 +11,7 @@ import (
 
 // oldestPeer is the release before this one. No older release may share a cluster with this one, so the code that talks to
 // other nodes needs to know only these two.
-const oldestPeer = "0.16.0"
+const oldestPeer = "0.17.0"
 
 // IsTooOld reports whether a version is older than the release before this one. An invalid version counts as too old.
 func IsTooOld(version string) bool {

@@ -24,16 +24,16 @@ func TestWhichReleasesShareACluster(t *testing.T) {
 		level     uint32
 		accepted  bool
 	}{
-		"the last release":                 {"0.17.0", oldestPeer, fsm.BaseLevel, true},
-		"a candidate for the last release": {"0.17.0", oldestPeer + "-rc.1", fsm.BaseLevel, true},
-		"a later release":                  {"0.17.0", "0.100.0", 100, true},
-		"a later major version":            {"0.17.0", "1.2.3", 100, true},
+		"the last release":                 {"0.18.0", oldestPeer, fsm.BaseLevel, true},
+		"a candidate for the last release": {"0.18.0", oldestPeer + "-rc.1", fsm.BaseLevel, true},
+		"a later release":                  {"0.18.0", "0.100.0", 100, true},
+		"a later major version":            {"0.18.0", "1.2.3", 100, true},
 		"the same build":                   {"0.1.0", "0.1.0", fsm.FeatureLevel, true},
-		"an older release, at this level":  {"0.17.0", "0.15.0", fsm.BaseLevel, false},
-		"a version that sorts late":        {"0.17.0", "0.9.0", fsm.BaseLevel, false},
-		"the first release":                {"0.17.0", "0.4.0-dev", 1, false},
-		"an old build with a high version": {"0.17.0", "1.2.3", fsm.BaseLevel - 1, false},
-		"no version":                       {"0.17.0", "", fsm.BaseLevel, false},
+		"an older release, at this level":  {"0.18.0", "0.16.0", fsm.BaseLevel, false},
+		"a version that sorts late":        {"0.18.0", "0.9.0", fsm.BaseLevel, false},
+		"the first release":                {"0.18.0", "0.4.0-dev", 1, false},
+		"an old build with a high version": {"0.18.0", "1.2.3", fsm.BaseLevel - 1, false},
+		"no version":                       {"0.18.0", "", fsm.BaseLevel, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			hs := newTestHandshake("n0", "127.0.0.1:1")
@@ -52,7 +52,7 @@ func TestLowMaxFeatureLevelStopsTheStart(t *testing.T) {
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "data")
 	_, err := Open(t.Context(), Config{NodeID: "n0", DataDir: dir, RaftAddr: "127.0.0.1:0", BootstrapExpect: 1, MaxFeatureLevel: fsm.BaseLevel - 1})
-	assert.ErrorContains(t, err, "max_feature_level is 10", "save a backup", "set max_feature_level to 11 or remove it")
+	assert.ErrorContains(t, err, "max_feature_level is 16", "save a backup", "set max_feature_level to 17 or remove it")
 	_, err = os.Stat(dir)
 	assert.ErrorIs(t, "finding the data directory", err, os.ErrNotExist)
 }
@@ -62,7 +62,7 @@ func newOldHosts(t *testing.T, expect int) []*host {
 	t.Helper()
 	hosts := newHosts(t, 3, expect)
 	for _, h := range hosts {
-		h.cfg.Version = "0.15.0"
+		h.cfg.Version = "0.16.0"
 	}
 	return hosts
 }
@@ -72,7 +72,7 @@ func TestUpgradedMemberNamesTheSteps(t *testing.T) {
 	hosts := newOldHosts(t, 3)
 	formed(t, startAll(t, hosts))
 	closeNode(t, hosts[2].node)
-	hosts[2].cfg.Version = "0.17.0"
+	hosts[2].cfg.Version = "0.18.0"
 	upgraded := hosts[2].start(t)
 
 	waitFor(t, "the readiness report to name the steps", func() bool { return strings.Contains(upgraded.checkLeader().Detail, UpgradeSteps) })
@@ -88,11 +88,11 @@ func TestNewNodeJoinsNoOldCluster(t *testing.T) {
 	t.Parallel()
 	hosts := newOldHosts(t, 2)
 	leader, _ := formed(t, startAll(t, hosts[:2]))
-	hosts[2].cfg.Version = "0.17.0"
+	hosts[2].cfg.Version = "0.18.0"
 	hosts[2].cfg.BootstrapExpect = 0
 	newcomer := hosts[2].start(t)
 
-	waitForReason(t, newcomer, "runs 0.15.0", UpgradeSteps)
+	waitForReason(t, newcomer, "runs 0.16.0", UpgradeSteps)
 	assert.Equal(t, "members of the old cluster", len(leader.clusterView.servers()), 2)
 	noCluster(t, newcomer)
 }

@@ -12,7 +12,7 @@ import (
 
 // version is the version of this binary, and also of the npm and Python packages. A build may override it with
 // -ldflags "-X main.version=1.2.3".
-var version = "0.17.0"
+var version = "0.18.0"
 
 // build describes the source of this binary.
 type build struct {

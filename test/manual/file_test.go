@@ -146,7 +146,7 @@ func TestMachinesFileIsImported(t *testing.T) {
 
 	before := s.onEach(threeMachines, showProcess+showSums)
 	s.refuses(operator, upWithFile, "cluster up USER@HOST1 USER@HOST2 USER@HOST3")
-	s.contains(s.sh(operator, "echo 'max_feature_level = 11' > tls/syllecta.toml; "+upWithFile+" "+threeLogins+"; rm tls/syllecta.toml"),
+	s.contains(s.sh(operator, "echo 'max_feature_level = 17' > tls/syllecta.toml; "+upWithFile+" "+threeLogins+"; rm tls/syllecta.toml"),
 		"ignore its max_feature_level", "keeps OTHER")
 	file := s.sh(operator, "cat cluster.toml")
 	s.contains(file, `default_ttl_seconds = "7d"`, `AWS_SHARED_CREDENTIALS_FILE = "tls/aws"`, "ssh = \"admin@node2\"\nlog_level = \"warn\"")
@@ -183,7 +183,7 @@ func TestMachinesFileOfTheLastRelease(t *testing.T) {
 
 	s.contains(s.sh(operator, upWithFile), "Nothing was changed")
 	s.contains(s.sh(operator, upWithPackage+" 2>&1 | tee out; ! grep raises out"), "3 of 3 voters healthy")
-	wantVersion("0.17.0")
+	wantVersion("0.18.0")
 
 	s.contains(s.sh(operator, upWithFile+" --package "+old), "3 of 3 voters healthy")
 	wantVersion(last.Version())
@@ -192,7 +192,7 @@ func TestMachinesFileOfTheLastRelease(t *testing.T) {
 	raises := fmt.Sprintf("raises the feature level from %d to %d", last.Level(), fsm.FeatureLevel)
 	s.contains(s.sh(operator, "sed -i /^max_feature_level/d cluster.toml; "+upWithPackage+"--dry-run"), raises)
 	s.contains(s.sh(operator, upWithPackage), raises, "3 of 3 voters healthy")
-	wantVersion("0.17.0")
+	wantVersion("0.18.0")
 	s.await("node1", fmt.Sprintf(`syllecta cluster status --json | grep '"featureLevel":%d,"role"'`, fsm.FeatureLevel))
 	s.refuses(operator, upWithFile+" --package "+old, fmt.Sprint("at feature level ", fsm.FeatureLevel))
 	stop()

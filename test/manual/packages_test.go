@@ -25,7 +25,7 @@ const (
 	// releasedPackage is that of release.
 	releasedPackage = "syllecta-0.6.0.deb"
 	// tooOldPackage is that of the newest release that cannot share a cluster with today's nodes.
-	tooOldPackage = "syllecta-0.15.0.deb"
+	tooOldPackage = "syllecta-0.16.0.deb"
 	// lastPackage is that of the last release.
 	lastPackage = "syllecta-last.deb"
 )
@@ -57,7 +57,7 @@ var (
 		currentPackage:  buildCurrent,
 		nextPackage:     buildNext,
 		releasedPackage: builderOf(release),
-		tooOldPackage:   builderOf(testcluster.ReleaseOf("0.15.0")),
+		tooOldPackage:   builderOf(testcluster.ReleaseOf("0.16.0")),
 		lastPackage:     builderOf(testcluster.LastRelease()),
 	}
 )

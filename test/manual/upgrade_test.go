@@ -37,7 +37,7 @@ func (s *site) wantTooOld(command string) {
 	s.t.Helper()
 	const show = showProcess + showSums + "\ndpkg-query -W syllecta"
 	before := s.onEach(threeMachines, show)
-	s.refuses(operator, command, "nothing was changed", "save a backup", "stop all nodes", "upgrade to 0.16.0 first")
+	s.refuses(operator, command, "nothing was changed", "save a backup", "stop all nodes", "upgrade to 0.17.0 first")
 	assert.Equal(s.t, "the machines", s.onEach(threeMachines, show), before)
 }
 
@@ -73,7 +73,7 @@ func TestMachinesUpgradeThroughTheLastRelease(t *testing.T) {
 	s.visit("UPGRADING.md").follow(upgradePackage)
 	s.wantUpgraded()
 	stop()
-	s.refuses(operator, upWithFile+" --package "+tooOldPackage, "the package has version 0.15.0")
+	s.refuses(operator, upWithFile+" --package "+tooOldPackage, "the package has version 0.16.0")
 }
 
 // TestMachinesUpgradeWithAStop begins with one node that apt has upgraded beside the others.
@@ -86,7 +86,7 @@ func TestMachinesUpgradeWithAStop(t *testing.T) {
 	s.await("node3", "{ syllecta ready 2>&1 || true; } | grep 'stop all nodes'")
 	s.wantTooOld(upWithPackage)
 
-	s.sh(operator, "echo 'max_feature_level = 11' >> cluster.toml")
+	s.sh(operator, "echo 'max_feature_level = 17' >> cluster.toml")
 	s.upgradeWithAStop(s.visit("UPGRADING.md"))
 	s.wantUpgraded()
 }

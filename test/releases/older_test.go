@@ -19,7 +19,7 @@ import (
 // eachOlderRelease runs a test with two releases that cannot share a cluster with today's nodes. The feature level of the first one
 // has to rise, and the second one differs only in its version.
 func eachOlderRelease(t *testing.T, test func(t *testing.T, s *shop, old version)) {
-	for _, old := range []version{released("0.5.0"), released("0.15.0")} {
+	for _, old := range []version{released("0.5.0"), released("0.16.0")} {
 		t.Run(old.name, func(t *testing.T) {
 			t.Parallel()
 			today.binary(t) // a compiler beside the load would let its leases lapse

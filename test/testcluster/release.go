@@ -36,6 +36,7 @@ var releaseTable = []releaseRow{
 	{"0.14.0", "0bd92eb93f42fd2bf8e6d9eef8cc5e76f4518799", 11},
 	{"0.15.0", "d961cd3a028de8da139a9926d21061debba351cc", 11},
 	{"0.16.0", "19b68f979525c6a9add65f1e2c3d072c720d4a52", 11},
+	{"0.17.0", "37c56f164efa2ec362b0dbb916f9f55b07d1b411", 17},
 }
 
 // ReleasesFrom returns the release with this version and all later ones, oldest first. It panics if the version is unknown.

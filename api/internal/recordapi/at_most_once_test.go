@@ -155,10 +155,11 @@ func TestRedisLockFindsABlockedKeyHeld(t *testing.T) {
 	apitest.WantLocks(t, session, "held", acquire)
 }
 
-func TestProtectionNeedsLevel17(t *testing.T) {
+// Level 11 stands for any level that is too low for some operations on records.
+func TestOperationOfALaterLevelFailsAlone(t *testing.T) {
 	t.Parallel()
 	const pending = `"code":"upgrade_pending"`
-	k := newOneKey(t, fsm.BaseLevel, false)
+	k := newOneKey(t, fsm.Level11, false)
 	assert.Contains(t, "a claim with atMostOnce", k.claim(`"atMostOnce":true`), pending, `"status":409`, "feature level 17")
 	assert.Contains(t, "a claim with reconcile", k.claim(`"reconcile":true`), pending)
 	assert.Contains(t, "a release by owner", k.release(`"owner":"a"`), pending)
@@ -173,7 +174,7 @@ func TestProtectionNeedsLevel17(t *testing.T) {
 func TestFollowerLeavesTheLevelToTheLeader(t *testing.T) {
 	t.Parallel()
 	p := apitest.NewPair(t, api.FollowersForward)
-	behind, _ := fakenode.NewAtLevel(t, "n2", fsm.BaseLevel)
+	behind, _ := fakenode.NewAtLevel(t, "n2", fsm.Level11)
 	p.Follower.Machine = behind.Machine
 	const claim = `{"scope":"s","key":"k","atMostOnce":true}`
 	w := apitest.Call(t, p.FollowerAPI, "POST", "/v1/batch", apitest.Operations(`{"claim":`+claim+`}`), apitest.AsTenant(p.Key))

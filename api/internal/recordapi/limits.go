@@ -38,9 +38,5 @@ func (l limits) under(p *fsm.Plan) limits {
 // ttlOfClaims is the limit with which a claim is read. A retry may have the TTL from before a limit was lowered, and must still get
 // its result. So the state machine rejects such a TTL, and only where it would grant a lock.
 func (c *caller) ttlOfClaims() codec.TTLLimit {
-	limit := codec.TTLLimit{Seconds: c.limits().maxTTLSeconds}
-	if c.Node().Directory().HasLevel(fsm.Level17) {
-		limit.Tolerated = fsm.MaxTTLMs / 1_000
-	}
-	return limit
+	return codec.TTLLimit{Seconds: c.limits().maxTTLSeconds, Tolerated: fsm.MaxTTLMs / 1_000}
 }

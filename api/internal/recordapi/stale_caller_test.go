@@ -57,10 +57,6 @@ func TestSaveByOwnerWorksAsBeforeElsewhere(t *testing.T) {
 
 	k = newOneKey(t, fsm.FeatureLevel, false)
 	assert.Contains(t, "a save with the token", k.save(k.block()+`,"owner":"B","fingerprint":"g","body":1`), `"ok":true`)
-
-	k = newOneKey(t, fsm.BaseLevel, false)
-	k.claim(`"owner":"B"`)
-	assert.Contains(t, "a save during an upgrade", k.save(`"owner":"A","body":1`), `"ok":true`)
 }
 
 func TestRetryWithTheTTLOfAnEarlierPlan(t *testing.T) {
@@ -87,10 +83,6 @@ func TestRetryWithTheTTLOfAnEarlierPlan(t *testing.T) {
 			assert.Contains(t, "a claim within the limit", k.claim(`"ttlSeconds":604800`), isFree)
 		})
 	}
-
-	k := newOneKey(t, fsm.BaseLevel, false)
-	moveToStarter(k)
-	assert.Contains(t, "a claim during an upgrade", k.claim(month), tooLong)
 }
 
 func TestTooLongATTLFailsOnlyItsOwnClaim(t *testing.T) {

@@ -29,7 +29,7 @@ func newGenerateKubernetes(t *cli.Terminal, r Release) *cobra.Command {
 		Use:   "kubernetes",
 		Short: "Print Kubernetes manifests for a three-node cluster",
 		Example: `  syllecta tls init --kubernetes | kubectl create --save-config -f -
-  syllecta generate kubernetes --image images.example.net/syllecta:0.17.0 > syllecta.yaml
+  syllecta generate kubernetes --image images.example.net/syllecta:0.18.0 > syllecta.yaml
   test -e kustomization.yaml || echo 'resources: [syllecta.yaml]' > kustomization.yaml
   kubectl apply -k .`,
 	}
@@ -54,7 +54,7 @@ func printsWithImage(t *cli.Terminal, r Release, cmd *cobra.Command, text func()
 	image := cmd.Flags().String("image", localImage+":"+r.Version, "`name` of the container image")
 	cmd.RunE = cli.Verb(func(*cobra.Command, []string) error {
 		if !imagePattern.MatchString(*image) {
-			return cli.UsageErrorf("--image: invalid image name %q; use a name such as images.example.net/syllecta:0.17.0",
+			return cli.UsageErrorf("--image: invalid image name %q; use a name such as images.example.net/syllecta:0.18.0",
 				cli.Shorten(*image))
 		}
 		file, err := text()

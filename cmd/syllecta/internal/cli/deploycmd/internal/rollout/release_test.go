@@ -15,7 +15,7 @@ var lastVersion = testcluster.LastRelease().Version()
 
 func TestOlderReleases(t *testing.T) {
 	t.Parallel()
-	const old, current = "0.15.0", "0.17.0"
+	const old, current = "0.16.0", "0.18.0"
 	const steps = cluster.UpgradeSteps
 	peer := func(version string, reachable bool) []types.Node {
 		return []types.Node{{ID: "b", Reachable: reachable, NodeReport: &types.NodeReport{Version: version}}}
@@ -31,11 +31,11 @@ func TestOlderReleases(t *testing.T) {
 		"a new machine":                {"", current, false, nil, nil},
 		"a stopped old node":           {old, current, false, nil, nil},
 		"a stopped old peer":           {lastVersion, current, true, peer(old, false), nil},
-		"a running old node":           {old, current, true, nil, []string{"a has version 0.15.0", steps}},
+		"a running old node":           {old, current, true, nil, []string{"a has version 0.16.0", steps}},
 		"a running node of no version": {"", current, true, nil, []string{steps}},
-		"an old peer that is unnamed":  {lastVersion, current, true, peer(old, true), []string{"b has version 0.15.0", steps}},
-		"an old node without package":  {old, old, false, nil, []string{"a has version 0.15.0", steps}},
-		"an old package":               {current, old, true, nil, []string{"the package has version 0.15.0"}},
+		"an old peer that is unnamed":  {lastVersion, current, true, peer(old, true), []string{"b has version 0.16.0", steps}},
+		"an old node without package":  {old, old, false, nil, []string{"a has version 0.16.0", steps}},
+		"an old package":               {current, old, true, nil, []string{"the package has version 0.16.0"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := memberA(t, "", nil)
@@ -61,6 +61,6 @@ func TestUpgradeWithAPinnedLevel(t *testing.T) {
 		assert.Must(t, readInputs(t.Context(), p, h))
 		return p.review()
 	}
-	assert.Must(t, review(0), review(11))
-	assert.ErrorContains(t, review(10), "a: max_feature_level is 10", "set max_feature_level to 11 or remove it")
+	assert.Must(t, review(0), review(17))
+	assert.ErrorContains(t, review(11), "a: max_feature_level is 11", "set max_feature_level to 17 or remove it")
 }
