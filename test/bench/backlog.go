@@ -6,20 +6,15 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"hash"
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
-
-	"github.com/syllecta/syllecta/api/client"
-	"github.com/syllecta/syllecta/api/types"
 )
 
 const (
@@ -33,9 +28,8 @@ const (
 	drainPatience = 7 * time.Minute
 )
 
-// destination is a service that is down at first. It counts each event once.
+// destination is a service that counts each event once.
 type destination struct {
-	up      atomic.Bool
 	seen    []atomic.Bool // by the event's number
 	arrived atomic.Int64
 }
@@ -50,8 +44,6 @@ func (d *destination) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	digits, _, _ := bytes.Cut(rest, []byte(`"`))
 	i, errNumber := strconv.Atoi(string(digits))
 	switch {
-	case !d.up.Load():
-		w.WriteHeader(http.StatusServiceUnavailable)
 	case err != nil || errNumber != nil || i >= len(d.seen):
 		w.WriteHeader(http.StatusBadRequest)
 	case !d.seen[i].Swap(true):
@@ -59,9 +51,8 @@ func (d *destination) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// drain brings the destination up, and waits until all events have arrived.
+// drain waits until all events have arrived.
 func (d *destination) drain(ctx context.Context) error {
-	d.up.Store(true)
 	var last int64
 	since := time.Now()
 	for last < int64(len(d.seen)) {
@@ -74,49 +65,6 @@ func (d *destination) drain(ctx context.Context) error {
 		}
 		time.Sleep(10 * time.Millisecond)
 	}
-	return nil
-}
-
-// measureBacklog sends webhooks to a node whose destination is down, kills the node, and lets the destination come back.
-func measureBacklog(ctx context.Context, s *syllecta, o options, dir string, out, progress io.Writer) error {
-	d := &destination{seen: make([]atomic.Bool, o.backlog)}
-	service := httptest.NewServer(d)
-	defer service.Close()
-	n, err := startGateway(ctx, s, dir, progress, service.URL)
-	if err != nil {
-		return err
-	}
-	defer n.stop()
-	source, err := n.addSource(ctx, "default", service.URL, 100)
-	if err != nil {
-		return err
-	}
-	err = n.sendBacklog(ctx, source.IngressPath, o.backlog, s.orders)
-	full, errFull := n.footprint()
-	if err := errors.Join(err, errFull); err != nil {
-		return err
-	}
-	each := func(cpu time.Duration) string { return number(float64(cpu.Microseconds()) / float64(o.backlog)) }
-	fmt.Fprintf(out, "One node keeps %d undelivered events of %.0f bytes in %s MB of RSS (peak %s) and %s MB of disk. Each took %s µs of CPU.\n",
-		o.backlog, s.orders.meanBytes(), megabytes(full.resident), megabytes(full.peak), megabytes(n.diskBytes()), each(full.cpu))
-	restarted, err := n.revive(ctx)
-	if err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "After a kill it is ready in %s CPU seconds.\n", number(restarted.cpu.Seconds()))
-	if err := timeFirstPages(ctx, n.admin, o.rounds, out); err != nil {
-		return err
-	}
-	began := time.Now()
-	stop := n.watch("delivered", &d.arrived, o.backlog)
-	err = d.drain(ctx)
-	stop()
-	drained, errDrained := n.footprint()
-	if err := errors.Join(err, errDrained); err != nil {
-		return err
-	}
-	fmt.Fprintf(out, "All arrive within %s, with a peak RSS of %s MB, for %s µs of CPU each.\n",
-		time.Since(began).Round(time.Second), megabytes(drained.peak), each(drained.cpu-restarted.cpu))
 	return nil
 }
 
@@ -174,26 +122,4 @@ func (p *provider) send(path string, i int, data []byte) error {
 		err = fmt.Errorf("a webhook got %s: %s", response.Status, said)
 	}
 	return err
-}
-
-func timeFirstPages(ctx context.Context, c *client.Client, rounds int, out io.Writer) error {
-	for _, page := range []struct {
-		name  string
-		query types.EventQuery
-	}{
-		{"all events", types.EventQuery{}},
-		{"dead letters", types.EventQuery{Status: "delivery_failed"}},
-		{"the oldest event by its id", types.EventQuery{ID: "backlog-0"}},
-	} {
-		var took []float64
-		for range rounds {
-			began := time.Now()
-			if _, err := c.Events(ctx, page.query); err != nil {
-				return err
-			}
-			took = append(took, milliseconds(time.Since(began)))
-		}
-		fmt.Fprintf(out, "The first page of %s takes %s ms.\n", page.name, spreadText(took))
-	}
-	return nil
 }

@@ -137,7 +137,6 @@ func drainOnce(
 	ctx context.Context, s *syllecta, dir string, progress io.Writer, events int, concurrency int64, viaListener bool,
 ) (rate, cpuMicros float64, err error) {
 	d := &destination{seen: make([]atomic.Bool, events)}
-	d.up.Store(true)
 	service := httptest.NewServer(d)
 	defer service.Close()
 	g, err := startGateway(ctx, s, dir, progress, service.URL)

@@ -56,13 +56,9 @@ func run(ctx context.Context, args []string) (err error) {
 		return o.latency.measure(ctx, o, base, os.Stdout, os.Stderr)
 	case o.failover.asked():
 		return o.failover.measure(ctx, o, base, os.Stdout, os.Stderr)
-	case o.surge.asked():
-		return o.surge.measure(ctx, o, base, os.Stdout, os.Stderr)
 	case o.growth.asked():
 		return o.growth.measure(ctx, o, base, os.Stdout, os.Stderr)
-	case o.long.asked():
-		return o.long.measure(ctx, o, base, os.Stdout, os.Stderr)
-	case o.sizing != nil || o.backlog > 0 || o.drain > 0 || o.isolation > 0:
+	case o.sizing != nil || o.drain > 0 || o.isolation > 0:
 		return measureLoneNode(ctx, o, base)
 	}
 
@@ -90,9 +86,6 @@ func measureLoneNode(ctx context.Context, o options, base string) error {
 	s := &syllecta{given: o.syllecta != "", binary: o.syllecta, orders: newOrders(o.resultBytes)}
 	if err := s.build(base); err != nil {
 		return err
-	}
-	if o.backlog > 0 {
-		return measureBacklog(ctx, s, o, base, os.Stdout, os.Stderr)
 	}
 	if o.sizing != nil {
 		return measureSizing(ctx, s, o, base, os.Stdout, os.Stderr)

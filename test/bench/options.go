@@ -43,9 +43,8 @@ type options struct {
 	resultBytes int           // approximate size of a job's result, and of a preloaded result
 	preload     int           // how many results to save in each Syllecta cluster before the rounds
 
-	// Each of the next four fields asks for a special measurement of one node, which runs instead of the rounds.
+	// Each of the next three fields asks for a special measurement of one node, which runs instead of the rounds.
 	sizing    []int    // measure the node at each of these numbers of saved results
-	backlog   int      // measure the node while it holds this many undelivered events
 	drain     int      // measure how fast the node delivers this many events
 	isolation int      // measure a healthy destination while each of three dead destinations has this many due events
 	only      []string // names of the peers to measure; empty for all
@@ -57,8 +56,6 @@ type options struct {
 
 	latency  latencyRun
 	failover failoverRun
-	long     longRun
-	surge    surgeRun
 	growth   growthRun
 }
 
@@ -79,7 +76,6 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.IntVar(&o.preload, "preload", 0,
 		"`number` of results in each of our clusters before the rounds; the work cold picks among them")
 	flags.StringVar(&sizing, "sizing", "", "instead: fill one node, and measure it at these `numbers` of results")
-	flags.IntVar(&o.backlog, "backlog", 0, "instead: measure one node with this `number` of undelivered events")
 	flags.IntVar(&o.drain, "drain", 0, "instead: measure how fast one node delivers this `number` of events")
 	flags.IntVar(&o.isolation, "isolation", 0,
 		"instead: measure a destination beside three dead ones, each with this `number` of due events")
@@ -98,8 +94,6 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 	flags.StringVar(&o.json, "json", "", "`file` for the results of every turn")
 	o.latency.define(flags)
 	o.failover.define(flags)
-	o.long.define(flags)
-	o.surge.define(flags)
 	o.growth.define(flags)
 	if err := flags.Parse(args); err != nil {
 		return options{}, err
@@ -126,22 +120,18 @@ func parseOptions(args []string, output io.Writer) (options, error) {
 		inRange("-flush", o.flush, 0, maxFlush),
 		inRange("-result-bytes", o.resultBytes, minResultBytes, maxResultBytes),
 		inRange("-preload", o.preload, 0, maxPreload),
-		inRange("-backlog", o.backlog, 0, maxPreload),
 		inRange("-drain", o.drain, 0, maxPreload),
 		inRange("-isolation", o.isolation, 0, maxPreload),
-		err, errSizing, errWork, o.latency.check(), o.failover.check(), o.long.check(), o.checkRuns(),
+		err, errSizing, errWork, o.latency.check(), o.failover.check(), o.checkRuns(),
 		chosen("-only", only, peerNames, &o.only),
 	)
 }
 
 // checkRuns returns an error if more than one flag asks for a run that replaces the rounds.
 func (o options) checkRuns() error {
-	asked := []bool{
-		o.sizing != nil, o.backlog > 0, o.drain > 0, o.isolation > 0, o.latency.asked(), o.failover.asked(), o.long.asked(),
-		o.surge.asked(), o.growth.asked(),
-	}
+	asked := []bool{o.sizing != nil, o.drain > 0, o.isolation > 0, o.latency.asked(), o.failover.asked(), o.growth.asked()}
 	if len(slices.DeleteFunc(asked, func(is bool) bool { return !is })) > 1 {
-		return errors.New("-growth, -surge, -sizing, -backlog, -drain, -isolation, -latency, -failover and -long are separate runs")
+		return errors.New("-growth, -sizing, -drain, -isolation, -latency and -failover are separate runs")
 	}
 	return nil
 }
