@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"net/url"
 
@@ -20,12 +19,7 @@ func (c *Client) Events(ctx context.Context, query types.EventQuery) (*types.Eve
 // NextCursor. The text may be personal data, so it is sent in the request's body.
 func (c *Client) SearchEvents(ctx context.Context, search types.EventSearch) (*types.FoundEvents, error) {
 	path := c.tenantPath("/event-search")
-	found, err := call[types.FoundEvents](ctx, c, request{method: http.MethodPost, path: path, in: search, repeatable: true})
-	if failure, ok := errors.AsType[*Error](err); ok && failure.Code == "method_not_allowed" {
-		// During an upgrade, the leader may be a node of 0.16.0, which reads a search only from the URL.
-		return get[types.FoundEvents](ctx, c, path, search)
-	}
-	return found, err
+	return call[types.FoundEvents](ctx, c, request{method: http.MethodPost, path: path, in: search, repeatable: true})
 }
 
 // Event returns an event with its attempts and its payload.

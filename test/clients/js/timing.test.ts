@@ -549,7 +549,6 @@ for (const [name, options, respond, want] of [
   ["is withdrawn twice with atMostOnce", { atMostOnce: true }, granted, 2],
   ["stays if the program chose its owner", { owner: "mine" }, granted, 0],
   ["is left to lapse below feature level 17", {}, () => problem(409, "upgrade_pending"), 1],
-  ["is left to lapse by a server that needs a token", {}, () => problem(400, "missing_field"), 1],
 ] as const) {
   test(`a claim without a response ${name}`, async (t) => {
     const { client, sent, turn } = scripted(t, ({ at }) => (at < 18_000 ? problem(503, "outcome_unknown") : respond()))

@@ -24,9 +24,6 @@
 // receipt within the lease, the search lag and ten seconds. Some customers of the lookup recipe never retry, so a periodic
 // job must book their payments. A run also fails if one of its faults did not happen.
 //
-// TestOldAndNewClientsShareKeys uses the same parts for another question. It builds the workers of release 0.16.0 from the git
-// history, and runs them beside today's on the same keys.
-//
 // # Workers
 //
 // The subjects run inside the programs in the directory workers, which have two modes. With the argument "once", a worker reads

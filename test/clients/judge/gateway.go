@@ -165,7 +165,7 @@ func (g *gateway) forward(r *http.Request, body []byte, operations []operation) 
 	send := (&http.Client{Transport: &s.cluster.transport}).Do
 	follower := g.follower.Load()
 	if r.Context().Value(connKey{}).(*conn).address == follower {
-		// A follower redirects these writes only if it cannot reach the leader, or runs 0.16.0. The clients must cope with that, too.
+		// A follower redirects these writes only if it cannot reach the leader. The clients must cope with that, too.
 		if r.Method == http.MethodPut || strings.HasPrefix(r.URL.Path, "/v1/record/") {
 			return http.StatusTemporaryRedirect, g.redirectFrom(follower, r, http.Header{}), nil
 		}

@@ -27,8 +27,7 @@ type program struct {
 
 // build says which code the checker builds and checks.
 type build struct {
-	source  string // the tree with api/client: this repository, a release, or a copy with planted bugs
-	tests   string // the directory test/clients that has the workers; "" means that of this repository
+	source  string // the tree with api/client: this repository, or a copy with planted bugs
 	binary  string // the syllecta binary that runs the proxy and `syllecta once`
 	overlay string // the file for go build -overlay, which plants bugs in the Go code
 	dir     string // the only directory to which the build writes
@@ -76,7 +75,7 @@ func (b build) worker(language string, args ...string) []string {
 	commands := map[string][]string{
 		"go":         {filepath.Join(b.dir, "worker")},
 		"typescript": {"node", filepath.Join(b.dir, "app/worker.mjs")},
-		"python":     {"env", "PYTHONPATH=" + filepath.Join(b.source, "api/client/python"), python, filepath.Join(b.tests, workers, "worker.py")},
+		"python":     {"env", "PYTHONPATH=" + filepath.Join(b.source, "api/client/python"), python, filepath.Join(workers, "worker.py")},
 	}
 	return append(commands[language], args...)
 }
@@ -94,13 +93,13 @@ func (b build) compile() error {
 	client := filepath.Join(app, "node_modules/syllecta")
 	for _, command := range [][]string{
 		{
-			"go", "build", "-C", filepath.Clean(b.tests), "-buildvcs=false", "-ldflags=-s -w", "-overlay=" + b.overlay,
+			"go", "build", "-buildvcs=false", "-ldflags=-s -w", "-overlay=" + b.overlay,
 			"-o", filepath.Join(b.dir, "worker"), "./" + workers,
 		},
 		{"mkdir", "-p", client},
 		{"ln", "-s", filepath.Join(here, nodeModules), b.dir},
 		{"cp", "-R", js + "/src", js + "/package.json", js + "/tsconfig.json", client},
-		{"cp", filepath.Join(b.tests, workers, "worker.mts"), app},
+		{"cp", filepath.Join(workers, "worker.mts"), app},
 		{tsc, "--noCheck", "--declaration", "false", "-p", client},
 		{tsc, "--noCheck", "--module", "nodenext", "--target", "es2026", app + "/worker.mts"},
 	} {

@@ -13,8 +13,7 @@ export interface RecordID {
 /** Hold hides its id in a function, because Node prints the context of a promise along with it. */
 export interface Hold {
   ended: boolean
-  /** Is missing if an older version of this package has made the hold. */
-  scope?: string
+  scope: string
   covers: (id: RecordID) => boolean
   /** What the function has returned. Only for that promise is it certain that the function waits for it. */
   returned?: unknown
@@ -34,10 +33,7 @@ function storage(): AsyncLocalStorage<Hold[]> | undefined {
 export const current = (): Hold[] => storage()?.getStore()?.filter(({ ended }) => !ended) ?? []
 
 /** heldScope returns the scope of the innermost key that the calling code holds, or undefined if it holds none. */
-export function heldScope(): string | undefined {
-  const innermost = current().at(-1)
-  return innermost && (innermost.scope ?? "")
-}
+export const heldScope = (): string | undefined => current().at(-1)?.scope
 
 /** holdOf finds the function that holds a key, if the calling code is that function or a task that it has started. */
 export const holdOf = (id: RecordID): Hold | undefined => current().find(({ covers }) => covers(id))

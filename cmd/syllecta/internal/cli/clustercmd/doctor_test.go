@@ -144,7 +144,7 @@ func TestDoctorNotesThatThereAreNoBackups(t *testing.T) {
 	for name, c := range map[string]struct{ nodes, text, json string }{
 		"none":             {`{"reachable":true,"schedulesBackups":false}`, noted, `"notes":[{"code":"no_backups",`},
 		"some":             {`{"reachable":true,"schedulesBackups":true}`, "\n\n" + fine, `"notes":[]`},
-		"an older release": {`{"reachable":true,"lag":0}`, "\n\n" + fine, `"notes":[]`},
+		"not yet reported": {`{"reachable":true,"lag":0}`, "\n\n" + fine, `"notes":[]`},
 		"no members":       {``, "\n\n" + fine, `"notes":[]`},
 	} {
 		node := clitest.NewAdminAPI(t, map[string]string{

@@ -176,13 +176,8 @@ func (r *releaseReport) question(query types.LockQuery) cli.Question {
 
 // stopped returns the error for a release that has failed, and may have released some of the locks.
 func (r *releaseReport) stopped(f *cli.TenantFlags, err error) error {
-	step := "run the command again to release those that are left"
-	if client.CodeOf(err) == cli.CodeNotFound { // the node or its leader runs a release without this route
-		step = "upgrade all nodes to 0.17.0 or later, and then " + step
-	} else {
-		err = f.WithHint(err)
-	}
-	return fmt.Errorf("stopped after %d of %s: %w; %s", r.Released, cli.Count(r.Matched, "lapsed lock"), err, step)
+	return fmt.Errorf("stopped after %d of %s: %w; run the command again to release those that are left",
+		r.Released, cli.Count(r.Matched, "lapsed lock"), f.WithHint(err))
 }
 
 func (r *releaseReport) doneText() string {

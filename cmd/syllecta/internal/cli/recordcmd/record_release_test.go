@@ -56,27 +56,19 @@ func TestRecordRelease(t *testing.T) {
 
 func TestRecordReleaseSaysWhyItStopped(t *testing.T) {
 	t.Parallel()
-	for _, c := range []struct {
-		status     int
-		code, want string
-	}{
-		{http.StatusNotFound, "not_found", "(not_found); upgrade all nodes to 0.17.0 or later, and then run the command again"},
-		{http.StatusConflict, "upgrade_pending", "check the nodes' versions with: syllecta cluster status; run the command again"},
-	} {
-		node := clitest.NewNode(t, func(w http.ResponseWriter, r *http.Request) {
-			if r.Method == http.MethodGet {
-				io.WriteString(w, `{"records":[`+listedA+`]}`)
-				return
-			}
-			w.WriteHeader(c.status)
-			io.WriteString(w, clitest.Problem(c.status, c.code))
-		})
-		env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_API_KEY": clitest.APIKey}
-		_, errText, code := program.Run(t, env, strings.Fields("record release s --yes"+releasePeriod)...)
-		assert.NotEqual(t, c.code+": exit code", code, cli.ExitOK)
-		assert.Contains(t, c.code, errText, "stopped after 0 of 1 lapsed lock")
-		assert.Contains(t, c.code, errText, c.want)
-	}
+	node := clitest.NewNode(t, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodGet {
+			io.WriteString(w, `{"records":[`+listedA+`]}`)
+			return
+		}
+		w.WriteHeader(http.StatusConflict)
+		io.WriteString(w, clitest.Problem(http.StatusConflict, "upgrade_pending"))
+	})
+	env := map[string]string{"SYLLECTA_SERVER": node.URL, "SYLLECTA_API_KEY": clitest.APIKey}
+	_, errText, code := program.Run(t, env, strings.Fields("record release s --yes"+releasePeriod)...)
+	assert.NotEqual(t, "exit code", code, cli.ExitOK)
+	assert.Contains(t, "the error", errText, "stopped after 0 of 1 lapsed lock",
+		"check the nodes' versions with: syllecta cluster status; run the command again")
 }
 
 // A listing without a scope has the locks of all scopes.

@@ -127,19 +127,11 @@ func (f *usageFlags) showAll(ctx context.Context) error {
 
 // printTenantUsage prints a row for each tenant, and their total. Scripts read the columns by position, so new columns go last.
 func printTenantUsage(t *cli.Terminal, tenants []types.TenantUsage) error {
-	columns := slices.Clone(usageColumns)
-	fromOlderNode := slices.ContainsFunc(tenants, func(n types.TenantUsage) bool { return n.StoredBytes == nil })
-	if !fromOlderNode {
-		columns = append(columns, "STORED")
-	}
-
+	columns := append(slices.Clone(usageColumns), "STORED")
 	w := t.NewTable(append([]any{"ID", "SLUG"}, columns...)...)
 	total := make([]int64, len(columns))
 	for _, n := range tenants {
-		counts := usageCounts(&n.Total)
-		if !fromOlderNode {
-			counts = append(counts, *n.StoredBytes)
-		}
+		counts := append(usageCounts(&n.Total), *n.StoredBytes)
 		w.AppendRow(cli.Row(append([]string{n.ID, n.Slug}, cli.Numbers(counts)...)...))
 		for i, count := range counts {
 			total[i] += count

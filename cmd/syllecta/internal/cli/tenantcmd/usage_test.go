@@ -21,7 +21,8 @@ var (
 		`"total":{"claims":850,"replays":7,"conflicts":13,"rejected":3,"events":9,"duplicates":4,"deliveries":8,"delivery_failures":2}}`)
 	demoUsage = clitest.FullJSON[types.Usage](`{"month":{"month":"2026-11","claims":0},"days":[],"total":{"claims":0}}`)
 	allUsage  = clitest.FullJSON[types.UsageList](`{"tenants":[{"id":"ten_1","slug":"shop","total":{"claims":850,"replays":7,"conflicts":13,"rejected":3,` +
-		`"events":9,"duplicates":4,"deliveries":8,"delivery_failures":2}},{"id":"ten_2","slug":"demo","total":{"claims":2,"replays":1,"conflicts":0,"rejected":0,"events":1,"deliveries":1}}]}`)
+		`"events":9,"duplicates":4,"deliveries":8,"delivery_failures":2},"storedBytes":4096},` +
+		`{"id":"ten_2","slug":"demo","total":{"claims":2,"replays":1,"conflicts":0,"rejected":0,"events":1,"deliveries":1},"storedBytes":0}]}`)
 )
 
 const (
@@ -49,10 +50,10 @@ var usageAnswers = map[string]string{
 func TestUsage(t *testing.T) {
 	t.Parallel()
 	for _, c := range []clitest.Case{
-		{"usage", []string{"GET /v1/admin/usage"}, "ID     SLUG  CLAIMS  REPLAYS  CONFLICTS  REJECTED  EVENTS  DUPLICATES  DELIVERED  FAILED\n" +
-			"ten_1  shop  850     7        13         3         9       4           8          2\n" +
-			"ten_2  demo  2       1        0          0         1       0           1          0\n" +
-			"total        852     8        13         3         10      4           9          2\n", "", cli.ExitOK},
+		{"usage", []string{"GET /v1/admin/usage"}, "ID     SLUG  CLAIMS  REPLAYS  CONFLICTS  REJECTED  EVENTS  DUPLICATES  DELIVERED  FAILED  STORED\n" +
+			"ten_1  shop  850     7        13         3         9       4           8          2       4096\n" +
+			"ten_2  demo  2       1        0          0         1       0           1          0       0\n" +
+			"total        852     8        13         3         10      4           9          2       4096\n", "", cli.ExitOK},
 		{"usage --from 2026-11-01 --to 2026-11-30 --json", []string{"GET /v1/admin/usage?from=2026-11-01&to=2026-11-30"},
 			allUsage + "\n", "", cli.ExitOK},
 		{"usage --to 2026-11-30", []string{"GET /v1/admin/usage?to=2026-11-30"}, "",
@@ -166,16 +167,8 @@ func TestMonthInWords(t *testing.T) {
 func TestUsageShowsStoredBytes(t *testing.T) {
 	t.Parallel()
 	answers := map[string]string{
-		"GET /v1/admin/usage": `{"tenants":[{"id":"ten_1","slug":"shop","total":{"claims":3},"storedBytes":4096},` +
-			`{"id":"ten_2","slug":"demo","total":{},"storedBytes":0}]}`,
 		"GET /v1/admin/tenants/shop/usage": `{"month":{"month":"2026-11","storedBytes":4096,"storedBytesLimit":9000}}`,
 	}
-	program.Check(t, clitest.Case{Args: "usage", Requests: []string{"GET /v1/admin/usage"}, Out: "" +
-		"ID     SLUG  CLAIMS  REPLAYS  CONFLICTS  REJECTED  EVENTS  DUPLICATES  DELIVERED  FAILED  STORED\n" +
-		"ten_1  shop  3       0        0          0         0       0           0          0       4096\n" +
-		"ten_2  demo  0       0        0          0         0       0           0          0       0\n" +
-		"total        3       0        0          0         0       0           0          0       4096\n"}, answers)
-
 	out, _, _ := program.Run(t, clitest.NewAdminAPI(t, answers).Env(), "usage", "--tenant", "shop")
 	if want := "stored now: 4096 of 9000 bytes\n"; !strings.HasSuffix(out, want) {
 		t.Errorf("got %q, want it to end with %q", out, want)
