@@ -16,22 +16,26 @@ var (
 	Claim = []string{"scope", "key", "owner", "fingerprint", "ttlSeconds", "lockMs", "waitMs", "atMostOnce", "reconcile"}
 	// Save leaves out owner and fingerprint, because a misspelling of those must not cost a result.
 	Save     = []string{"scope", "key", "token", "status", "headers", "body", "ttlSeconds", "ifState"}
-	HeldLock = []string{"scope", "key", "token", "owner", "lockMs", "newAttempt", "declined"}
+	HeldLock = []string{"scope", "key", "token", "owner", "lockMs", "newAttempt"}
 	Delete   = []string{"scope", "key", "ifState"}
 )
 
-// grant has the fields of the response that grants a lock, which a program may copy into its later requests.
+// declined was a field of a renewal up to release 0.17.0. Programs may still send it, so every request accepts and ignores it.
+const declined = "declined"
+
+// grant has the fields of the response that grants a lock, which a program may copy into its later requests. Only a node of
+// 0.17.0 returns earlierDeclined.
 var grant = []string{
 	"cached", "locked", "token", "fence", "leaseMs", "takeover", "takeovers", "earlierAttemptAt", "soleOwner", "earlierDeclined",
 }
 
 // FitsClaim reports whether a claim accepts a field. A result is not among those fields, because it would not be saved.
 func FitsClaim(name string) bool {
-	return slices.Contains(Claim, name) || slices.Contains(HeldLock, name)
+	return slices.Contains(Claim, name) || slices.Contains(HeldLock, name) || name == declined
 }
 
 // unconditional has the fields of other requests that nobody can take for a condition of a delete, as they can token or status.
-var unconditional = []string{"ttlSeconds", "lockMs", "waitMs", "atMostOnce", "reconcile", "newAttempt", "declined", "headers", "body"}
+var unconditional = []string{"ttlSeconds", "lockMs", "waitMs", "atMostOnce", "reconcile", "newAttempt", declined, "headers", "body"}
 
 // FitsDelete reports whether a delete accepts a field or a query parameter.
 func FitsDelete(name string) bool {

@@ -23,7 +23,8 @@ func (s *shop) addOutageJobs(t *testing.T) {
 		&job{name: "outage", do: func(id string) error { return s.removeInOutage(destinations, down.URL, id) }, kept: s.arrived})
 }
 
-// declineAndRetry lets a declined lock lapse. The next holder must learn of the decline.
+// declineAndRetry renews a lock with `declined`, and takes it over. A leader of 0.17.0 writes that field to the log, and
+// today's leader ignores it.
 func (s *shop) declineAndRetry(key string) error {
 	claim := func(owner string) (object, error) {
 		body := object{"scope": "s", "key": key, "owner": owner, "fingerprint": "card", "lockMs": time.Hour.Milliseconds()}
@@ -45,8 +46,8 @@ func (s *shop) declineAndRetry(key string) error {
 	if err := testcluster.Poll(func() (err error) { second, err = claim("second"); return err }); err != nil {
 		return err
 	}
-	if second["earlierDeclined"] != true {
-		return fmt.Errorf("the takeover of %s does not know of the decline: %v", key, second)
+	if second["takeover"] != true {
+		return fmt.Errorf("the second claim of %s is not a takeover: %v", key, second)
 	}
 	return s.finish(key, second)
 }

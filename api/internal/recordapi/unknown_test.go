@@ -178,11 +178,12 @@ func TestFieldThatLosesNothingCostsNoWork(t *testing.T) {
 	t.Parallel()
 	const (
 		claim = `"owner":"o","fingerprint":"f","ttlSeconds":60,"lockMs":5000,"waitMs":1,"atMostOnce":true,"reconcile":true`
-		grant = `"cached":false,"locked":true,"fence":1,"leaseMs":60000,"takeover":false`
+		grant = `"cached":false,"locked":true,"fence":1,"leaseMs":60000,"takeover":false,"earlierDeclined":false`
 	)
 	cases := []struct{ method, path, fields, wantState string }{
 		{"POST", renewPath, claim, "locked"},
 		{"POST", renewPath, grant, "locked"},
+		{"POST", renewPath, `"declined":true`, "locked"}, // a field up to release 0.17.0
 		{"POST", renewPath, `"ttlSeconds":60,"progress":50,"leaseId":"a"`, "locked"},
 		{"POST", renewPath, `"lockMs":5000,"leaseMs":5000`, "locked"},
 		{"POST", releasePath, claim, "absent"},
