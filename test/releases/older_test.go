@@ -16,8 +16,8 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// eachOlderRelease runs a test with two releases that cannot share a cluster with today's nodes. The feature level of the first one
-// has to rise, and the second one differs only in its version.
+// eachOlderRelease runs a test with two releases that cannot share a cluster with today's nodes. They are the first release that
+// these tests can run, and the newest of those that are too old.
 func eachOlderRelease(t *testing.T, test func(t *testing.T, s *shop, old version)) {
 	for _, old := range []version{released("0.5.0"), released("0.16.0")} {
 		t.Run(old.name, func(t *testing.T) {
@@ -172,7 +172,7 @@ func TestRecoverSeesNodesOfAnotherRelease(t *testing.T) {
 	})
 }
 
-func TestMaxFeatureLevelBelow11FailsTheStart(t *testing.T) {
+func TestLowMaxFeatureLevelFailsTheStart(t *testing.T) {
 	testcluster.Nightly(t)
 	t.Parallel()
 	old := released("0.5.0")

@@ -75,6 +75,7 @@ func (s *shop) addAllJobs(t *testing.T) {
 	s.addListenerJobs(t)
 	s.addPermissionJobs(t)
 	s.addSenderJobs(t)
+	s.addProtectionJobs(t)
 }
 
 func (s *shop) claim(key, owner string, lease time.Duration) (object, error) {
