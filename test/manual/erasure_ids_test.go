@@ -3,9 +3,9 @@
 package manual
 
 import (
+	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/syllecta/syllecta/internal/assert"
@@ -14,14 +14,22 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// TestUpgradeStepReplacesTheIDsOfErasedEvents erases an event at level 11, and runs the changelog's script at level 17.
+// TestUpgradeStepReplacesTheIDsOfErasedEvents erases an event with a release at level 11, and runs the changelog's script
+// after the upgrade.
 func TestUpgradeStepReplacesTheIDsOfErasedEvents(t *testing.T) {
 	testcluster.Long(t)
 	testcluster.Need(t, "bash", "jq")
 	t.Parallel()
 	script := blocksOf(mdtest.Read(t, "docs/CHANGELOG.md").Section("Events that you have erased"))[0]
+	old, err := testcluster.ReleaseOf("0.17.0").Build(t.TempDir())
+	if errors.Is(err, testcluster.ErrNoHistory) {
+		testcluster.Missing(t, "%v", err)
+	}
+	assert.Must(t, err)
 	const pinned = "--max-feature-level=11"
-	c := harness.NewCluster(t, 1, "--kek-file="+harness.WriteKEK(t), pinned)
+	c := harness.PlanCluster(t, 1, "--kek-file="+harness.WriteKEK(t), pinned)
+	c.Nodes[0].UseProgram(old)
+	c.RestartAll()
 	o := &operatorShell{t: t, dir: t.TempDir(), cluster: c, node: c.Leader()}
 	c.NewTenant("shop", 0)
 	o.sh(`echo token | syllecta source create generic --tenant shop --secret-file - --options '{"token":{"header":"X-Token"}}'`)
@@ -36,11 +44,8 @@ func TestUpgradeStepReplacesTheIDsOfErasedEvents(t *testing.T) {
 
 	o.node.Kill()
 	o.node.Args = slices.DeleteFunc(slices.Clone(o.node.Args), func(arg string) bool { return arg == pinned })
-	o.node.Restart()
-	testcluster.Eventually(t, "the level rises", func() bool {
-		level, _ := o.try("syllecta cluster status --json | jq .featureLevel")
-		return strings.TrimSpace(level) == "17"
-	}, o.node.LogTail)
+	o.node.UseProgram(harness.Binary())
+	c.RestartAll()
 	runErasureStep(t, o.node, script)
 	send("ann")
 	assert.Equal(t, "the ids after the script and a resend", ids(), `["bob","erased:"]`+"\n")

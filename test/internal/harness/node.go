@@ -58,7 +58,7 @@ type Node struct {
 	Output *os.File
 
 	secure     bool   // its API speaks TLS
-	program    string // replaces Binary after SetClock
+	program    string // replaces Binary after SetClock or UseProgram
 	ownSession bool   // see NewSteadyCluster
 
 	Within  func(start func() error) error // if set, it starts the node's processes on a virtual host or disk
@@ -72,6 +72,9 @@ func NewNode(t testing.TB, name, dir string, p Ports, args ...string) *Node {
 		T: t, Name: name, Dir: filepath.Join(dir, name), Log: filepath.Join(dir, name+".log"), Ports: p, Args: args,
 	}
 }
+
+// UseProgram makes the node's next processes run another binary, such as that of a release.
+func (n *Node) UseProgram(path string) { n.program = path }
 
 // command is the command line that the node's next process gets.
 func (n *Node) command() []string {
