@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/syllecta/syllecta/fsm"

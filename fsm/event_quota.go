@@ -185,11 +185,11 @@ type SourceRoom struct {
 }
 
 // SourceRooms returns the SourceRoom of each of a tenant's sources at a time on the cluster clock. Each room depends on all
-// other sources, so computing them together costs little more than computing one. The result omits temporary destinations, and
-// is empty below Level5. Several calls may run at once.
+// other sources, so computing them together costs little more than computing one. The result omits temporary destinations.
+// Several calls may run at once.
 func (m *Machine) SourceRooms(tenant TenantID, nowMs int64) map[SourceID]SourceRoom {
 	sources := m.directory.Sources(tenant)
-	if len(sources) == 0 || !m.directory.reportsRooms() {
+	if len(sources) == 0 {
 		return nil
 	}
 	var rates tenantRates
@@ -203,8 +203,6 @@ func (m *Machine) SourceRooms(tenant TenantID, nowMs int64) map[SourceID]SourceR
 	}
 	return rooms
 }
-
-func (d *Directory) reportsRooms() bool { return d.HasLevel(Level5) }
 
 // tenantRates adds up the daily rates of a tenant's sources.
 type tenantRates struct {
@@ -223,7 +221,7 @@ func (r *tenantRates) add(events, bytes int64) {
 // at once.
 func (m *Machine) DeadLetters(id SourceID) int64 {
 	s := m.directory.SourceByID(id)
-	if s == nil || s.Temporary() || !m.directory.reportsRooms() {
+	if s == nil || s.Temporary() {
 		return 0
 	}
 	return m.events.sources[id].failed

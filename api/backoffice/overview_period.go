@@ -42,17 +42,15 @@ func daysOf(u *types.Usage, from time.Time, n int) []usageStep {
 	return days
 }
 
-// periodsOf returns the periods, the shortest first and the month last. The last element of days must be today.
-func periodsOf(u *types.Usage, days []usageStep, zone *time.Location) (all []*period) {
-	if len(u.Hours) > 0 { // a leader of the last release has none if it pins a low feature level
-		hourly := &period{
-			key: "24h", name: "Last 24 hours", words: "the last 24 hours", layout: "15:04", sinceLayout: "2 Jan, 15:04", nameEvery: 4,
-			unit: "Hour (" + u.Hours[len(u.Hours)-1].At.In(zone).Format("MST") + ")",
-		}
-		for _, h := range u.Hours {
-			hourly.steps = append(hourly.steps, usageStep{h.At.In(zone), h.UsageCounts})
-		}
-		all = append(all, hourly)
+// periodsOf returns the periods, the shortest first and the month last. u must include the hours, and the last
+// element of days must be today.
+func periodsOf(u *types.Usage, days []usageStep, zone *time.Location) []*period {
+	hourly := &period{
+		key: "24h", name: "Last 24 hours", words: "the last 24 hours", layout: "15:04", sinceLayout: "2 Jan, 15:04", nameEvery: 4,
+		unit: "Hour (" + u.Hours[len(u.Hours)-1].At.In(zone).Format("MST") + ")",
+	}
+	for _, h := range u.Hours {
+		hourly.steps = append(hourly.steps, usageStep{h.At.In(zone), h.UsageCounts})
 	}
 	daily := func(key, name, words string, shown, counted, nameEvery int) *period {
 		return &period{
@@ -61,10 +59,12 @@ func periodsOf(u *types.Usage, days []usageStep, zone *time.Location) (all []*pe
 		}
 	}
 	today := days[len(days)-1].at
-	return append(all,
+	return []*period{
+		hourly,
 		daily("7d", "Last 7 days", "the last 7 days", 7, 7, 1),
 		daily("30d", "Last 30 days", "the last 30 days", 30, 30, 7),
-		daily("month", "This month", today.Month().String(), len(days), today.Day(), 7))
+		daily("month", "This month", today.Month().String(), len(days), today.Day(), 7),
+	}
 }
 
 // choosePeriod returns the period with the given key. The default is the month. But if the last day or week contains all

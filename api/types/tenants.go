@@ -16,8 +16,7 @@ type Tenant struct {
 	MonthlyClaims int64 `json:"monthlyClaims"`
 	// PayloadPolicy is the retention policy for the payloads of delivered events.
 	PayloadPolicy string `json:"payloadPolicy" enum:"metadata_only,redacted_payload,raw_debug_window,replay_window"`
-	// AuditKeys is `hashed`: new audit entries store an HMAC of a record's key instead of the key itself. During an upgrade,
-	// the field is omitted for a tenant whose entries still store the key.
+	// AuditKeys is `hashed`: new audit entries store an HMAC of a record's key instead of the key itself.
 	AuditKeys string `json:"auditKeys,omitzero" enum:"hashed"`
 	// CreatedAt is when the tenant was created.
 	CreatedAt Time `json:"createdAt"`

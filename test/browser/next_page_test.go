@@ -15,19 +15,16 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// TestPageAfterForm checks two ways in which the page that follows a form may fail to load.
+// TestPageAfterForm stops the page that follows a form from loading. The form must then work again.
 func TestPageAfterForm(t *testing.T) {
 	testcluster.Long(t)
 	t.Parallel()
 	const plans = "/backoffice/plans"
 	_, nodes := startCluster(t)
 	forward := httputil.NewSingleHostReverseProxy(assert.MustGet(url.Parse(nodes[0])))
-	var redirects, hangs atomic.Bool
+	var hangs atomic.Bool
 	hanging := make(chan struct{}, 1)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPost && redirects.Load() {
-			r.Header.Del("HX-Request")
-		}
 		if strings.HasPrefix(r.URL.Path, plans) && hangs.Swap(false) {
 			hanging <- struct{}{}
 			<-r.Context().Done()
@@ -39,23 +36,11 @@ func TestPageAfterForm(t *testing.T) {
 	form := remote(proxy.URL) + "/backoffice/plan/starter"
 	b := openHeld(t, form, testcluster.AdminToken)
 
-	t.Run("an older node responds with a redirect", func(t *testing.T) {
-		b := &tab{t, b.ctx, b.script}
-		redirects.Store(true)
-		defer redirects.Store(false)
-		b.click("Save plan")
-		b.await(`location.pathname === '` + plans + `'`)
-	})
-
-	t.Run("the visitor stops the page from loading", func(t *testing.T) {
-		b := &tab{t, b.ctx, b.script}
-		b.open(form)
-		hangs.Store(true)
-		b.click("Save plan")
-		<-hanging
-		b.do("stopping", chromedp.Stop())
-		b.await(`document.querySelector('[aria-busy]') === null`)
-		b.click("Save plan")
-		b.await(`location.pathname === '` + plans + `'`)
-	})
+	hangs.Store(true)
+	b.click("Save plan")
+	<-hanging
+	b.do("stopping", chromedp.Stop())
+	b.await(`document.querySelector('[aria-busy]') === null`)
+	b.click("Save plan")
+	b.await(`location.pathname === '` + plans + `'`)
 }

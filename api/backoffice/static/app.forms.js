@@ -31,8 +31,9 @@ addEventListener('submit', async e => {
   form.ariaBusy = 'true'
 
   const response = await post(form, e.submitter)
-  if (response.next) {
-    load(response.next)
+  const next = response.headers.get('HX-Redirect')
+  if (next) {
+    load(next)
     // If the visitor stops the next page from loading, this one stays.
     return window.navigation?.addEventListener('navigateerror', endSubmission, { once: true })
   }
@@ -45,8 +46,7 @@ function endSubmission() {
   submitting = null
 }
 
-// post returns the headers and the text of the response. Both are empty if no whole response has arrived. `next` is the
-// page to load, if there is one.
+// post returns the headers and the text of the response. Both are empty if no whole response has arrived.
 async function post(form, submitter) {
   try {
     const response = await fetch(form.action, {
@@ -55,11 +55,7 @@ async function post(form, submitter) {
       body: new URLSearchParams(new FormData(form, submitter)),
       signal: AbortSignal.timeout(responseTimeoutMs),
     })
-    const { status, headers } = response
-
-    // During an upgrade, a load balancer may pass the form to an older node. That responds with a redirect, which fetch follows.
-    const followed = response.redirected && headers.has('Syllecta-Request-Id')
-    return { status, headers, next: followed ? response.url : headers.get('HX-Redirect'), text: await response.text() }
+    return { status: response.status, headers: response.headers, text: await response.text() }
   } catch {
     return { headers: new Headers(), text: '' }
   }

@@ -95,7 +95,6 @@ func TestAuditEntriesAreFoundByKey(t *testing.T) {
 	}
 	g.Node.Apply(fsm.UpdateTenant{Tenant: 1, SetHashAuditKeys: true}) // a tenant from before 0.6.0 has keys in plain text
 	complete("before", key)
-	assert.Equal(t, "auditKeys below level 17", apitest.Ask[types.Tenant](t, g, "GET", "/v1/tenant", "").AuditKeys, "")
 	n.Upgrade()
 	complete("after", key)
 	complete("other", "bob@example.com")

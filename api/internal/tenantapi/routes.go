@@ -61,7 +61,7 @@ func (*API) Routes() []pipeline.Route[*request] {
 		{Method: "GET", Path: "/v1/sign-in-links", Role: pipeline.RoleClient,
 			Endpoint: pipeline.Handle(listSignInLinks, pipeline.OK("links")).Or(problem.UnknownTenant)},
 		{Method: "DELETE", Path: "/v1/sign-in-links/:link", Role: pipeline.RoleClient,
-			Endpoint: pipeline.Handle(endSignInLink, pipeline.OK("link_used")).Or(problem.Conflict, problem.LimitReached)},
+			Endpoint: pipeline.Handle(endSignInLink, pipeline.OK("link_used")).Or(problem.Conflict)},
 		{Method: "GET", Path: "/v1/whoami", Role: pipeline.RoleClient, Operator: true,
 			Endpoint: pipeline.Handle(whoami, pipeline.OK("whoami"))},
 		signOutRoute(),

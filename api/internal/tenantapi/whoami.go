@@ -15,7 +15,7 @@ func whoami(_ context.Context, req *request, _ struct{}) (*types.Whoami, error) 
 	}
 	if req.Role() == pipeline.RoleTenant {
 		me.Role = "key"
-		me.Tenant = tenantOf(req.Node().Directory(), req.OwnTenant())
+		me.Tenant = tenantOf(req.OwnTenant())
 		me.Key = keyOf(req.Key())
 		if req.Link() != "" {
 			me.Role = "link"

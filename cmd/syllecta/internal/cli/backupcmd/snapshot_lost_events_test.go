@@ -89,20 +89,6 @@ func TestRevokedSinceATenantWasDeleted(t *testing.T) {
 	}
 }
 
-func TestRestoreWarnsOfAnOldLeader(t *testing.T) {
-	t.Parallel()
-	var now types.Status
-	now.Nodes = []types.Node{
-		{ID: "old", NodeReport: &types.NodeReport{Version: "0.16.0"}},
-		{ID: "new", NodeReport: &types.NodeReport{Version: "0.17.0"}},
-		{ID: "unreachable"},
-	}
-	for leader, want := range map[string]bool{"old": true, "new": false, "unreachable": false} {
-		now.LeaderID = leader
-		assert.Equal(t, "a warning under the leader "+leader, new(restoreFlags).oldLeaderWarning(&now) != "", want)
-	}
-}
-
 // refuseForRate responds as a node does when a rate limit is used up.
 func refuseForRate(w http.ResponseWriter, retryAfterSeconds string) {
 	w.Header().Set("Content-Type", "application/problem+json")

@@ -3,7 +3,6 @@ package backupcmd
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -140,17 +139,4 @@ func (f *restoreFlags) describeSecrets(total int, sources []types.RevokedSecrets
 		fmt.Fprintf(&text, "  and %d more; \"syllecta source list --tenant SLUG\" shows how many secrets each source has\n", total-len(sources))
 	}
 	return text.String()
-}
-
-// oldLeaderWarning returns a warning if the leader would not keep secrets and links revoked, which can happen during an upgrade.
-// Otherwise it returns "".
-func (f *restoreFlags) oldLeaderWarning(now *types.Status) string {
-	isOldLeader := func(n types.Node) bool {
-		return n.ID == now.LeaderID && n.NodeReport != nil && strings.HasPrefix(n.Version, "0.16.")
-	}
-	if f.reviveKeys || !slices.ContainsFunc(now.Nodes, isOldLeader) {
-		return ""
-	}
-	return "warning: the leader runs version 0.16, whose restore makes revoked provider secrets and sign-in links valid again; " +
-		"finish the upgrade first\n"
 }
