@@ -94,6 +94,9 @@ func wantStoredState(t *testing.T, m *fsm.Machine) {
 	if m.Directory().HasLevel(fsm.Level11) {
 		wantStoredLevel11(t, m)
 	}
+	if m.Directory().HasLevel(fsm.Level17) {
+		wantStoredLevel17(t, m)
+	}
 }
 
 // listenersTenant is in the files from feature level 9 on.
