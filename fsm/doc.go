@@ -31,6 +31,29 @@
 //   - An event is settled if it was delivered or ignored. It is parked if it is a dead letter, or if it is held because it
 //     exceeded the limit of the tenant's plan. It has ended if it is settled or parked, which means that no attempt is scheduled.
 //
+// # Stored formats
+//
+// A command or a stored object declares its format once, in a method named fields:
+//
+//	func (t *Tenant) fields(f *codec) {
+//		f.text(&t.Slug, 1, MaxSlugBytes, "slug")
+//		f.bool(&t.Suspended, "suspended")
+//		if f.since(Level6) {
+//			f.bool(&t.HashAuditKeys, "hash audit keys")
+//		}
+//	}
+//
+// The same list writes the fields, reads them and checks their limits, depending on the codec that it is given. The bytes have no
+// names or tags, so the order of the calls is the format. A new field goes at the end, behind since, and reads as zero from
+// older data.
+//
+// A format's version is the feature level that last added to it. A snapshot is written in the versions of the cluster's level.
+// A command is written in the oldest version that holds its non-zero fields, and that determines its [RequiredLevel]. So older
+// nodes can apply a command until somebody uses its new field.
+//
+// The commands about a single record have handwritten encoders instead, because they must not allocate. Usage counters, the
+// store's rows and the digest have their own encodings, too.
+//
 // # States of a record
 //
 //	absent → locked → completed → expired (= absent)

@@ -30,9 +30,9 @@ func TestLargePayloadNeedsLevel5(t *testing.T) {
 		}
 		assert.Equal(t, what+": required level", RequiredLevel(c), level)
 	}
-	firstVersion := Encode(AcceptEvent{Tenant: 1, Source: 1, Nonce: 1, ProviderID: "i", Payload: make([]byte, MaxEventPayloadBytes+1)})
-	frame, _ := splitFrame(firstVersion)
-	frame[1] = commandVersion
+	asFirstVersion := Encode(AcceptEvent{Tenant: 1, Source: 1, Nonce: 1, ProviderID: "i", Payload: make([]byte, MaxEventPayloadBytes+1)})
+	frame, _ := splitFrame(asFirstVersion)
+	frame[1] = firstVersion
 	if _, err := decodeFrame(frame[:len(frame)-1]); !errors.Is(err, ErrMalformed) { // without the distinction
 		t.Errorf("a large payload in the first version: %v", err)
 	}

@@ -207,8 +207,8 @@ func bareCommand(frame []byte) Command {
 	}
 	d := payloadOf(frame)
 	d.borrows = true
-	cmd := row.decode(&d)
-	if d.finish() != nil {
+	cmd, err := row.read(d)
+	if err != nil {
 		return nil
 	}
 	return Bare(cmd)

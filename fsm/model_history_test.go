@@ -344,7 +344,7 @@ func TestHistoriesHaveEveryCommand(t *testing.T) {
 		}
 	}
 	for kind := range CommandType(255) {
-		if commands[kind].decode != nil && !drawn[kind] {
+		if commands[kind].exists() && !drawn[kind] {
 			t.Errorf("nextCommand draws no command of type %d", kind)
 		}
 	}

@@ -199,7 +199,8 @@ func (s *Snapshot) writeStored(w *snapshot.Writer) error {
 }
 
 // readStored reads a tenant's hours. Tenants must be in order.
-func (s *sectionReader) readStored(d *decoder) error {
+func (s *sectionReader) readStored(f *codec) error {
+	d := &f.in
 	tenant := d.tenant()
 	var t tenantBytes
 	last := hourOf(s.m.clockMs) - 1

@@ -69,10 +69,10 @@ func (s *Snapshot) writeRowsApart(w *snapshot.Writer) error {
 	return w.Append([]byte{1})
 }
 
-func (s *sectionReader) readRowsApart(d *decoder) error {
+func (s *sectionReader) readRowsApart(f *codec) error {
 	if !s.checkpoint {
 		return fmt.Errorf("%w: %w", ErrMalformed, ErrRowsApart)
 	}
-	s.rowsApart = d.bool("rows apart")
-	return d.finish()
+	f.bool(&s.rowsApart, "rows apart")
+	return f.finish()
 }

@@ -120,12 +120,13 @@ func (x *rebase) endSession(tenant string, s Session) {
 func (x *rebase) writeSessions() error {
 	x.wroteSessions = true
 	x.endSessions()
-	d := x.in.m.directory
 	hasSessions := tree.Of(x.in.m.sessionAges).Len() > 0
 	if !hasSessions && x.in.last != sectionSessions {
 		return nil
 	}
-	if _, err := x.begin(sectionSessions, x.out.m.directory.FeatureLevel); err != nil {
+	d := x.in.m.directory.clone()
+	d.FeatureLevel = x.out.m.directory.FeatureLevel // The records must have the same format as the section.
+	if _, err := x.begin(sectionSessions, d.FeatureLevel); err != nil {
 		return err
 	}
 	return (&Snapshot{directory: d}).writeSessions(x.w)

@@ -114,7 +114,8 @@ func (s *Snapshot) writeUsageHours(w *snapshot.Writer) error {
 }
 
 // readHour reads a tenant's usage in one hour. Hours must be in order.
-func (s *sectionReader) readHour(d *decoder) error {
+func (s *sectionReader) readHour(f *codec) error {
+	d := &f.in
 	tenant := d.tenant()
 	u := HourUsage{StartMs: d.integer(0, maxInstantMs/hourMs, "hour") * hourMs}
 	for i := range u.counts {
