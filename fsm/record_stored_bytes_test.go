@@ -164,7 +164,11 @@ func TestStoredBytesDependOnCommands(t *testing.T) {
 			t.Fatal(err)
 		}
 		twin.clockMs = tr.m.clockMs
-		twin.apply(Encode(s.cmd), new(Result)) // unlike Apply, it reaps nothing
+		if frame := Encode(s.cmd); isAboutRecord(frame) { // Unlike Apply, these calls reap nothing.
+			commands[frame[0]].apply(twin, payloadOf(frame), new(Result))
+		} else {
+			twin.control(s.cmd)
+		}
 		twin.sweepEvents(maxSweptPerEntry)
 	}
 	do(step{cmd: PutPlan{Plan{Name: "small", MaxStoredBytes: 400}}})
