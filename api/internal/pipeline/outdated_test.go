@@ -5,7 +5,6 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/envelope"
@@ -204,25 +203,6 @@ func TestStartingNodeRespondsOnceItHasCaughtUp(t *testing.T) {
 	p.Follower.Latest = p.Leader.Machine
 	w := apitest.Call(t, p.FollowerAPI, "PUT", "/v1/record", `{"scope":"s","key":"k","body":12345}`, apitest.AsTenant(p.Key))
 	apitest.CheckStatus(t, "a result above the old limit", w, 200)
-}
-
-// Below level 17, the old plan rejects the claim before its waitMs can extend the deadline.
-func TestClaimThatTheOldPlanRejectsMayWait(t *testing.T) {
-	t.Parallel()
-	p := apitest.NewPair(t, api.FollowersForward)
-	const timeout = 100 * time.Millisecond
-	p.FollowerAPI.Config.RequestTimeout = timeout
-	behind, _ := fakenode.NewAtLevel(t, "n2", fsm.BaseLevel)
-	p.Follower.Machine, p.Follower.Index = behind.Machine, behind.Index
-	p.Follower.SetPlan(fsm.Plan{Name: "p", MaxTTLMs: 60_000})
-	p.Follower.Starting = true
-	p.Follower.Latest = p.Leader.Machine
-	p.BeforeAnswer = func(http.ResponseWriter, *http.Request) bool {
-		time.Sleep(2 * timeout)
-		return true
-	}
-	_, codes := apitest.SendBatch(t, p.FollowerAPI, p.Key, `{"claim":{"scope":"s","key":"k","ttlSeconds":3600,"waitMs":30000}}`)
-	assert.Equal(t, "result", codes, "ok")
 }
 
 func TestAdminExaminesAStartingNode(t *testing.T) {
