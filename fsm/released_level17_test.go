@@ -255,7 +255,7 @@ func level17Erasure(j *journal, pick func(int) int) Command {
 	return Audited{goldenBy, EraseEvents{Tenant: 1, Events: []EventID{candidates[pick(len(candidates))]}}}
 }
 
-// TestLimitsOfLevel17 pins the numbers and limits that decide a result, but that the history is too small to reach.
+// TestLimitsOfLevel17 pins the numbers, limits and rules that decide a result, but that the history is too small to reach.
 func TestLimitsOfLevel17(t *testing.T) {
 	t.Parallel()
 	got := fmt.Appendln(nil, uint8(Blocked), uint8(TTLRefused), MaxLocksPerRelease, MaxSuspendedEventBytes)
@@ -284,6 +284,21 @@ func TestLimitsOfLevel17(t *testing.T) {
 		outcomes = append(outcomes, j.apply(lock.LeaseEndMs, Audited{key, release}).Outcome)
 	}
 	got = fmt.Appendln(got, len(outcomes))
+
+	// A resend replaces a dead letter that has lost its payload, and keeps its key nonce.
+	j = connectedJournal(t, Plan{})
+	j.apply(0, toLevel17)
+	generic := aSource()
+	generic.PublicID = "src_generic"
+	generic.Provider = genericProvider
+	event := typed("resent", "invoice.paid", 1)
+	event.Source = j.apply(0, PutSource{Source: generic}).Source.ID
+	first := j.apply(0, event).Event
+	j.attempt(first, DeliveryFailed)
+	j.m.removePayload(j.m.events.find(1, first.ID))
+	event.Nonce = 2
+	resent := j.apply(0, event).Event
+	got = fmt.Appendln(got, resent.ID.Nonce, resent.KeyNonce)
 	if want := golden(t, "limits_v17", got); !bytes.Equal(got, want) {
 		t.Errorf("the limits are\n%s\nwant\n%s", got, want)
 	}
