@@ -17,6 +17,7 @@ var (
 	toLevel10 = RaiseFeatureLevel{Level: Level10, Version: "0.10.0"}
 	toLevel11 = RaiseFeatureLevel{Level: Level11, Version: "0.11.0"}
 	toLevel17 = RaiseFeatureLevel{Level: Level17, Version: "0.17.0"}
+	toLevel18 = RaiseFeatureLevel{Level: Level18, Version: "0.18.0"}
 )
 
 // atLevel5 is connected with all that level 5 stores. Its golden file is released, so it must never change.
@@ -182,6 +183,23 @@ func atLevel17(tb testing.TB) *journal {
 	return j
 }
 
+// atLevel18 is atLevel17 with all that level 18 stores. A golden file holds it.
+func atLevel18(tb testing.TB) *journal {
+	j := atLevel17(tb)
+	j.apply(0, toLevel18)
+	c := Claim{ID: newID(1, "level", "18"), Owner: "a", Token: tok(181), LeaseMs: MinLeaseMs, TTLMs: dayMs, AtMostOnce: true}
+	j.apply(0, c.OutlastResult(MaxTTLMs))
+	c.ID.Key = "reconciled"
+	j.apply(0, c)
+	c.Reconcile = true
+	c.Token = tok(182)
+	if r := j.apply(j.m.ClockMs()+MinLeaseMs, c); r.Attempt != 2 {
+		tb.Fatalf("the takeover gave %+v", r)
+	}
+	j.apply(0, Renew{ID: c.ID, Token: c.Token, KeepLease: true, NewAttempt: true})
+	return j
+}
+
 func TestGrantsCountTakeovers(t *testing.T) {
 	t.Parallel()
 	j := connectedJournal(t, Plan{})
@@ -215,6 +233,8 @@ func TestGoldenSnapshotOfLevel10(t *testing.T) { wantGoldenSnapshot(t, "snapshot
 func TestGoldenSnapshotOfLevel11(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v11", atLevel11) }
 
 func TestGoldenSnapshotOfLevel17(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v17", atLevel17) }
+
+func TestGoldenSnapshotOfLevel18(t *testing.T) { wantGoldenSnapshot(t, "snapshot_v18", atLevel18) }
 
 func wantGoldenSnapshot(t *testing.T, name string, state func(testing.TB) *journal) {
 	t.Parallel()

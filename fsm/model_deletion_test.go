@@ -208,7 +208,7 @@ func (tr *trial) nextDeletionStep(pick func(n int) int, number int64) DeletionSt
 	case 2:
 		c.Last = false
 	case 3, 4: // one key, which the deletion may have to spare
-		c.Records, c.Last = []RecordPosition{{"s", []string{"a", "b"}[pick(2)]}}, false
+		c.Records, c.Last = []RecordPosition{{"s", []string{"a", middlewaresKey}[pick(2)]}}, false
 	}
 	return c
 }

@@ -21,9 +21,12 @@ import (
 var historiesFlag = flag.Int("histories", 2_000,
 	"how many random histories TestRandomHistories runs; TestDeterminism runs one, longer, for every 400 of them")
 
+// middlewaresKey has the shape of the keys that the middleware makes.
+const middlewaresKey = "b123456789abcdef0123456789abcdef:k"
+
 // The random histories use few keys, owners, values and lengths, so that commands meet each other.
 var (
-	historyIDs          = []RecordID{newID(1, "s", "a"), newID(1, "s", "b"), newID(2, "s", "a")}
+	historyIDs          = []RecordID{newID(1, "s", "a"), newID(1, "s", middlewaresKey), newID(2, "s", "a")}
 	historyOwners       = []string{"o:x", "o:x", "o:y", "o:y", "r:z"} // the last one is not named by a client
 	historyFingerprints = []string{
 		"", "", "", "", "", "f", "f", "g", "f#0123456789abcdef", "f#fedcba9876543210", "#0123456789abcdef",
@@ -210,7 +213,7 @@ func (tr *trial) nextCommand(pick func(n int) int, id RecordID) Command {
 		return Claim{
 			ID: id, Owner: historyOwners[pick(len(historyOwners))], Token: Token{byte(tr.index), byte(tr.index >> 8), 1},
 			LeaseMs: lease, TTLMs: ttl, Fingerprint: historyFingerprints[pick(len(historyFingerprints))],
-			AtMostOnce: pick(5) == 0, Reconcile: pick(6) == 0, TTLTooLong: pick(12) == 0,
+			AtMostOnce: pick(5) == 0, Reconcile: pick(6) == 0, TTLTooLong: pick(12) == 0, LockOnlyTTL: pick(5) == 0,
 		}
 	case kind < 15:
 		return Complete{
@@ -224,7 +227,7 @@ func (tr *trial) nextCommand(pick func(n int) int, id RecordID) Command {
 	case kind < 19:
 		return Release{ID: id, Token: tr.nextToken(pick, id)}
 	case kind < 21:
-		return Delete{ID: id}
+		return Delete{ID: id, IfState: []State{4: StateLocked, StateLapsed, StateCompleted}[pick(7)]}
 	case kind < 22:
 		if pick(3) == 0 {
 			return SetWallOffset{[]int64{0, 1_000, -1_000, hourMs, -dayMs, 40 * dayMs, -40 * dayMs}[pick(7)]}
@@ -442,6 +445,9 @@ func (w *invariants) check(entryMs, nowMs int64, cmd Command, r Result, before, 
 			delete(w.held, c.ID)
 		}
 	case Delete:
+		if r.Outcome != Deleted {
+			return unchanged(before, after)
+		}
 		delete(w.held, c.ID)
 		delete(w.stored, c.ID)
 	case DeletionStep:
@@ -517,7 +523,7 @@ func viewOf(views [3]View, id RecordID) View {
 func unchanged(before, after [3]View) error {
 	for i := range before {
 		if !sameView(&before[i], &after[i]) {
-			return fmt.Errorf("a refused PUT changed\n%+v to\n%+v", before[i], after[i])
+			return fmt.Errorf("a refused command changed\n%+v to\n%+v", before[i], after[i])
 		}
 	}
 	return nil

@@ -24,7 +24,7 @@ func (tr *trial) nextReleaseLapsed(pick func(n int) int, tenant TenantID) Comman
 		return toLevel17
 	}
 	c := ReleaseLapsed{Tenant: []TenantID{tenant, tenant, tenant, 99}[pick(4)], Scope: "s"}
-	for _, key := range []string{"a", "b"} {
+	for _, key := range []string{"a", middlewaresKey} {
 		r := tr.model.records[newID(tenant, "s", key)]
 		if r == nil {
 			continue

@@ -47,6 +47,10 @@ type modelRecord struct {
 	sole bool
 	// protected says that the holder has sent AtMostOnce or Reconcile.
 	protected bool
+	// waits is what the lock waits for once it has lapsed, or "" if the lock was granted below level 18 and has refused no claim.
+	waits WaitsFor
+	// keepsLife says that a result does not inherit life, and announced that the holder has sent NewAttempt. Both need level 18.
+	keepsLife, announced bool
 	// holder is the lock's own, and takenFrom the one before it.
 	holder, takenFrom Holder
 }
@@ -145,6 +149,7 @@ func (o *model) apply(timestamp int64, cmd Command) Result {
 				r.earlier = r.begun
 			}
 		}
+		r.announced = r.announced || c.NewAttempt && o.level >= 18
 		if !c.KeepLease {
 			r.leaseMs = c.LeaseMs
 		}
@@ -158,14 +163,17 @@ func (o *model) apply(timestamp int64, cmd Command) Result {
 		if r.token != c.Token {
 			return Result{Outcome: LockLost}
 		}
-		o.set(c.ID, nil)
+		if o.level >= 18 && r.protected && r.attempt > 1 && !r.announced {
+			r.fingerprint = ""
+			o.lapse(c.ID, r)
+		} else {
+			o.set(c.ID, nil)
+		}
 		return Result{Outcome: OK, Existed: true}
 	case Withdraw:
 		return o.withdraw(c)
 	case Delete:
-		existed := o.find(c.ID) != nil
-		o.set(c.ID, nil)
-		return Result{Outcome: Deleted, Existed: existed}
+		return o.delete(c)
 	case StartTerm:
 		for _, r := range o.records {
 			if r.leaseEnd > o.now && r.leaseEnd != math.MaxInt64 {
@@ -246,6 +254,10 @@ func (o *model) directory() string {
 func (o *model) claim(c Claim) Result {
 	r := o.decide(c)
 	o.countAnswer(c.ID.Tenant, r)
+	refusedByLapsed := r.Outcome == Blocked || r.Outcome == FingerprintMismatch && r.State == StateLapsed
+	if refusedByLapsed && o.level >= 18 {
+		o.find(c.ID).waits = "person"
+	}
 	return r
 }
 
@@ -278,11 +290,56 @@ func (o *model) withdraw(c Withdraw) Result {
 		return Result{Outcome: OK}
 	case r.attempt == 1 || r.sole:
 		o.set(c.ID, nil)
-	case o.now < r.leaseEnd:
-		r.leaseMs, r.leaseEnd = 1_000, o.now
-		o.noteWithdrawal(c.ID, r)
+	default:
+		o.lapse(c.ID, r)
 	}
 	return Result{Outcome: OK, Existed: true}
+}
+
+func (o *model) lapse(id RecordID, r *modelRecord) {
+	if o.now < r.leaseEnd {
+		r.leaseMs, r.leaseEnd = 1_000, o.now
+		o.noteWithdrawal(id, r)
+	}
+}
+
+func (o *model) delete(c Delete) Result {
+	r, state := o.find(c.ID), o.view(c.ID).State
+	if c.IfState != StateAbsent && c.IfState != state {
+		return Result{Outcome: Conflict}
+	}
+	if o.level >= 18 && c.IfState == StateAbsent && state == StateLocked && r.protected {
+		return Result{Outcome: Conflict}
+	}
+	o.set(c.ID, nil)
+	return Result{Outcome: Deleted, Existed: r != nil}
+}
+
+var modelMiddlewareKey = regexp.MustCompile(`^[0-9a-f]{32}:`)
+
+// waitsAfter returns what the lock of a protected claim is going to wait for.
+func (o *model) waitsAfter(c Claim, fingerprint string) WaitsFor {
+	switch {
+	case o.level < 18 || !o.protects(c):
+		return ""
+	case c.Reconcile:
+		return "reconcile"
+	case fingerprint != "" && modelMiddlewareKey.MatchString(c.ID.Key):
+		return "expiry"
+	}
+	return "person"
+}
+
+func (r *modelRecord) waitsFor(id RecordID) WaitsFor {
+	switch {
+	case r.waits != "":
+		return r.waits
+	case !r.protected:
+		return "retry"
+	case r.fingerprint != "" && modelMiddlewareKey.MatchString(id.Key):
+		return "expiry"
+	}
+	return "reconcile"
 }
 
 // protects reports whether the claim makes its lock block the key.
@@ -311,6 +368,9 @@ func (o *model) decide(c Claim) Result {
 		}
 		return o.grant(c, max(r.attempt, 1)+1, r.begun, r.owner == c.Owner && (r.attempt == 1 || r.sole))
 	case r.owner == c.Owner:
+		if !r.protected && r.waits != "person" {
+			r.waits = o.waitsAfter(c, r.fingerprint)
+		}
 		r.protected = r.protected || o.protects(c)
 		return Result{Outcome: Granted, Reentered: true, AtMostOnce: r.protected, Token: r.token, Fence: r.fence, LeaseMs: o.remaining(r),
 			LeaseEndMs: never(r.leaseEnd), Fingerprint: r.fingerprint, Attempt: r.attempt, EarlierAttemptMs: r.earlier, SoleOwner: r.sole}
@@ -334,6 +394,7 @@ func (o *model) grant(c Claim, attempt uint16, begun int64, sole bool) Result {
 	r := &modelRecord{
 		owner: c.Owner, fingerprint: c.Fingerprint, token: c.Token, fence: o.fence,
 		leaseMs: c.LeaseMs, leaseEnd: o.endOf(c.LeaseMs), created: o.now, life: c.TTLMs, protected: o.protects(c),
+		waits: o.waitsAfter(c, c.Fingerprint), keepsLife: c.LockOnlyTTL && o.level >= 18,
 	}
 	if o.level >= 5 {
 		r.attempt = attempt
@@ -420,7 +481,7 @@ func (o *model) complete(c Complete) Result {
 			done.completed.Fence, done.completed.Attempt, done.completed.Owner = r.fence, r.attempt, []byte(r.owner)
 			done.completed.Earlier = r.takenFrom
 		}
-		if c.InheritTTL && r.life != 1 {
+		if c.InheritTTL && r.life != 1 && !r.keepsLife {
 			done.completed.ExpiresAtMs = o.now + r.life
 		}
 	}
@@ -461,6 +522,6 @@ func (o *model) view(id RecordID) View {
 			Earlier: r.takenFrom}
 	default:
 		return View{State: StateLapsed, Fingerprint: r.fingerprint, Owner: r.owner, LeaseEndMs: r.leaseEnd, ExpiresAtMs: o.date(r.expires()),
-			ChangesAtMs: r.expires(), Fence: r.fence, Attempt: r.attempt, Earlier: r.takenFrom}
+			ChangesAtMs: r.expires(), Fence: r.fence, Attempt: r.attempt, Earlier: r.takenFrom, WaitsFor: r.waitsFor(id)}
 	}
 }

@@ -17,7 +17,8 @@ type Complete struct {
 	Status  uint16 // MinStatus…MaxStatus
 	Headers []byte // JSON object, verbatim; at most MaxHeadersBytes
 	Body    []byte // JSON value, verbatim; at most MaxBodyBytes
-	// TTLMs is how long the record is kept from now on. With InheritTTL the lock's TTL is used instead, if there is a lock.
+	// TTLMs is how long the record is kept from now on. With InheritTTL the lock's TTL is used instead, if there is a lock
+	// whose claim had no LockOnlyTTL.
 	TTLMs      int64
 	InheritTTL bool
 	// IfState, unless it is nil, is the state that the record must be in: absent, locked or lapsed (locked, but the lease
@@ -147,7 +148,7 @@ func (m *Machine) complete(d decoder, r *Result) {
 			rec.Owner = bytes.Clone(held.Owner)
 			rec.Earlier = held.Earlier // "" below Level6
 		}
-		if c.InheritTTL && held.TTLMs != LeaseOnlyTTLMs {
+		if c.InheritTTL && held.TTLMs != LeaseOnlyTTLMs && !held.LockOnlyTTL {
 			rec.ExpiresAtMs = m.clockMs + held.TTLMs
 		}
 		m.removeLock(&held)

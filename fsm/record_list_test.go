@@ -79,7 +79,7 @@ func TestListLocks(t *testing.T) {
 	const outageMs = 86_400_000 // which moves what is to come, and nothing that has happened
 	j.apply(noon2026, SetWallOffset{OffsetMs: outageMs})
 	found, _ := listAll(j.m, LockQuery{Tenant: 1, Scope: "mails", State: StateLapsed, Limit: 1}, noon2026+leaseMs, nil)
-	want := HeldLock{Scope: "mails", Key: "short", Owner: "o:me", Fingerprint: "f", Fence: found[0].Fence, State: StateLapsed,
+	want := HeldLock{Scope: "mails", Key: "short", Owner: "o:me", Fingerprint: "f", Fence: found[0].Fence, State: StateLapsed, WaitsFor: WaitsForRetry,
 		CreatedAtMs: noon2026, LeaseEndMs: noon2026 + outageMs + leaseMs, ExpiresAtMs: noon2026 + outageMs + ttlMs}
 	if found[0] != want || want.Fence == 0 {
 		t.Errorf("listed %+v, want %+v", found[0], want)

@@ -123,6 +123,12 @@ func (m *Machine) removeLock(l *store.Lock) {
 	m.locks.Remove(l)
 }
 
+// dropFingerprint removes a lock's fingerprint, and subtracts its size from the stored bytes.
+func (m *Machine) dropFingerprint(l *store.Lock) {
+	m.stored.add(l.Tenant(), l.ExpiresAtMs(), -int64(len(l.Fingerprint)), m.clockMs)
+	m.locks.DropFingerprint(l)
+}
+
 // recountLock updates the counts after a lock got a new lease. It moves the lock's size from the hour of its old expiry to
 // the hour of its new one.
 func (m *Machine) recountLock(c store.ExpiryChange) {

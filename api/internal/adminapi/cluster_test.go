@@ -15,9 +15,9 @@ import (
 const (
 	fakeMemberJSON = `{"id":"n2","self":false,"voter":true,"nonVoter":false,"raftAddr":"127.0.0.1:1","reachable":true,` +
 		`"healthy":true,"lastSeenMs":1500,"role":"follower","term":7,"appliedIndex":3,"lag":1,"lastContactMs":80,` +
-		`"strained":false,"clockOffsetMs":-20,"diskFreeBytes":1073741824,"diskTotalBytes":4294967296,"version":"1","featureLevel":17,` +
+		`"strained":false,"clockOffsetMs":-20,"diskFreeBytes":1073741824,"diskTotalBytes":4294967296,"version":"1","featureLevel":18,` +
 		`"httpUrl":"http://n2","gossipKey":"k","kekMissing":false}`
-	fakeClusterJSON = `"clusterId":"test","clusterName":"blue","nodeId":"n1","version":"test","featureLevel":17,` +
+	fakeClusterJSON = `"clusterId":"test","clusterName":"blue","nodeId":"n1","version":"test","featureLevel":18,` +
 		`"role":"leader","term":7,"leaderId":"n1","leaderUrl":"http://leader","appliedIndex":3,"commitIndex":3,"voters":1,` +
 		`"healthyVoters":1,"failureTolerance":0,"clock":"2026-11-20T12:00:00.000Z",` +
 		`"stateDiffersFrom":"","stateBlind":false,"deliveriesHeld":true,"queuedEvents":2,"nodes":[` + fakeMemberJSON +
