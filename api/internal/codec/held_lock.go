@@ -33,8 +33,15 @@ func Release(body []byte, held *types.HeldLock, ignored *IgnoredNames) *problem.
 func heldLock(body []byte, held *types.HeldLock, ignored *IgnoredNames) (unknown []string, p *problem.Problem) {
 	to := reflect.ValueOf(held).Elem()
 	readField := heldLocks.fieldReader(to)
+	var badOwner *problem.Problem
 	p = decodeFields(body, fieldnames.HeldLock, ignored, func(d *decoder, name []byte) *problem.Problem {
-		if p := readField(d, name); p != notKnown {
+		isOwner := string(name) == "owner" // reading the value invalidates name
+		p := readField(d, name)
+		if isOwner && p != nil && p.Kind == problem.InvalidField {
+			badOwner = p
+			return nil
+		}
+		if p != notKnown {
 			return p
 		}
 		if d.atNull() || slices.Contains(fieldnames.Claim, string(name)) {
@@ -45,6 +52,9 @@ func heldLock(body []byte, held *types.HeldLock, ignored *IgnoredNames) (unknown
 	})
 	if p != nil {
 		return nil, p
+	}
+	if held.Token == "" && badOwner != nil { // beside a token, the owner is ignored
+		return nil, badOwner
 	}
 	return unknown, heldLocks.missing("", to)
 }
