@@ -267,40 +267,6 @@ func (q *requests) recordPage(ctx context.Context, query fsm.RecordQuery) (
 	return found, query.After, more, err
 }
 
-// lapsedFresh is how long the count of lapsed locks is cached if the lock table is large. A lock is lapsed if its lease
-// expired before a result was saved.
-const lapsedFresh = 10 * time.Second
-
-// lapsedCount caches the latest count of lapsed locks. mu guards the fields. It is held while the locks are being counted,
-// and is taken before State.mu. Each count creates a new map, so a map that a caller has received never changes.
-type lapsedCount struct {
-	mu       sync.Mutex
-	byTenant map[fsm.TenantID]fsm.LapsedLocks
-	until    time.Time
-}
-
-// LapsedLocks counts the lapsed locks in this node's state, by tenant. It reads at most maxListedParts parts of the lock
-// table. If the table has more than one part, the count is cached for lapsedFresh, so that many callers cost no more than
-// one. The caller must not change the map.
-func (s *State) LapsedLocks() map[fsm.TenantID]fsm.LapsedLocks {
-	c := &s.lapsed
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if time.Now().Before(c.until) {
-		return c.byTenant
-	}
-	c.byTenant = make(map[fsm.TenantID]fsm.LapsedLocks)
-	at := fsm.LockCursor(0)
-	nowMs := s.clock.nowMs()
-	for parts, more := 0, true; more && parts < maxListedParts; parts++ {
-		s.read(func(m *fsm.Machine) { at, more = m.CountLapsed(c.byTenant, at, nowMs) })
-		if more {
-			c.until = time.Now().Add(lapsedFresh)
-		}
-	}
-	return c.byTenant
-}
-
 // InSearchTurn runs the function `work`, and schedules it like one of the tenant's searches. Searches run one at a time in
 // order to limit their CPU time. So InSearchTurn first waits for the tenant's turn, and `work` must not block. InSearchTurn
 // returns ErrUnavailable if ctx ends during the wait.

@@ -245,10 +245,10 @@ func TestLapsedLockIsFoundAfterABurst(t *testing.T) {
 		}
 	}
 	proposeBurst(fsm.Granted, func(id fsm.RecordID) fsm.Command { return claim(id, "a") })
-	proposeBurst(fsm.Deleted, func(id fsm.RecordID) fsm.Command { return fsm.Delete{ID: id} })
 
 	abandoned := claim(idOf(burst), "a")
 	abandoned.LeaseMs = 1_000
+	abandoned.AtMostOnce = true
 	mustPropose(t, n, abandoned)
 	waitFor(t, "the end of the lease", func() bool {
 		var v fsm.View
@@ -256,7 +256,9 @@ func TestLapsedLockIsFoundAfterABurst(t *testing.T) {
 		return v.State == fsm.StateLapsed
 	})
 
-	assert.Equal(t, "lapsed locks", n.LapsedLocks()[tenant].Count, 1)
+	assert.Equal(t, "blocked keys behind the burst", n.LapsedLocks()[tenant].Blocked.Count, 1)
+
+	proposeBurst(fsm.Deleted, func(id fsm.RecordID) fsm.Command { return fsm.Delete{ID: id} })
 	preview, more, err := n.PreviewDeletion(t.Context(), fsm.DeleteRecords{Tenant: tenant, Scope: "orders"})
 	assert.Must(t, err)
 	assert.Equal(t, "locks in the preview", preview.Locks, 1)

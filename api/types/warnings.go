@@ -42,7 +42,7 @@ type Warning struct {
 	Destination string `json:"destination,omitzero"`
 	// Since is when the condition began, if that is known.
 	Since Time `json:"since,omitzero"`
-	// Count is the number of events, rejected webhooks, locks or elections, depending on the code. For `plan_nearly_used`, it is
+	// Count is the number of events, rejected webhooks, locks, keys or elections, depending on the code. For `plan_nearly_used`, it is
 	// the percentage of the limit that is used.
 	Count int64 `json:"count,omitzero"`
 	// Text is a human-readable description of the problem. Its wording may change.

@@ -218,6 +218,34 @@ func TestTakeoverIsNoBlockedKey(t *testing.T) {
 	p.wantFired("SyllectaKeysBlocked ticket")
 }
 
+// TestAbandonedPayoutRaisesAnAlert has no retry that could be rejected, as when a queue has given up.
+func TestAbandonedPayoutRaisesAnAlert(t *testing.T) {
+	testcluster.Nightly(t)
+	begin(t)
+	c := harness.NewCluster(t, 3)
+	key := c.NewTenant("acme", 0).Key
+	p := new(prometheus).watch(t, targetsOf(c))
+	leader := c.Leader()
+	const payout = `{"scope":"payouts","key":"1","atMostOnce":true,"lockMs":1000}`
+	harness.NewClient(leader.URL(), key).Call(http.MethodPost, "/v1/record", []byte(payout))
+
+	const alert = `ALERTS{alertname="SyllectaKeysBlocked", alertstate="firing", severity="ticket", tenant="acme", scope="payouts"}`
+	p.await(alert)
+	p.await(`max(syllecta_warnings{code="keys_blocked"}) > 0`)
+
+	const began = `ALERTS_FOR_STATE{alertname="SyllectaKeysBlocked"}`
+	leader.Kill()
+	successor := c.Leader()
+	leader.Start()
+	p.await("count(up == 1) == 3")
+	p.awaitRounds(3)
+	p.await(`count(syllecta_blocked_keys{scope="payouts"} == 1) == 3`)
+	p.await(alert + " and on () changes(" + began + "[1h]) == 0")
+
+	harness.NewClient(successor.URL(), key).Call(http.MethodDelete, "/v1/record?scope=payouts&key=1&ifState=lapsed", nil)
+	p.await("absent(" + alert + ")")
+}
+
 func TestFirewallClosesLeadersPort(t *testing.T) {
 	testcluster.Nightly(t)
 	begin(t)

@@ -66,7 +66,11 @@ func TestAlertsAreWarnings(t *testing.T) {
 		want = append(want, name)
 		_, rule, _ := strings.Cut(rules, "- alert: "+name+"\n")
 		rule, _, _ = strings.Cut(rule, "labels:")
-		if code != "no_leader" && !strings.Contains(rule, `syllecta_warnings{code="`+code+`"`) {
+		series := `syllecta_warnings{code="` + code + `"`
+		if code == "keys_blocked" {
+			series = "syllecta_blocked_keys" // the same count, by tenant and scope
+		}
+		if code != "no_leader" && !strings.Contains(rule, series) {
 			t.Errorf("%s does not read the warning %s", name, code)
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api"
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
+	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/api/webhook/delivery"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
@@ -115,4 +116,24 @@ func TestLapsedLocksNameTheirCommand(t *testing.T) {
 	if !strings.Contains(w.Body.String(), `"action":"syllecta record list --tenant demo"`) {
 		t.Error(w.Body)
 	}
+}
+
+func TestBlockedKeysAreATenantsWarning(t *testing.T) {
+	t.Parallel()
+	n := newTroubledNode(t)
+	for _, scope := range []string{"payouts", "orders"} {
+		apitest.Call(t, n.Server, "PATCH", "/v1/admin/tenants/demo", `{"monthlyClaims":1000}`, apitest.AsAdmin)
+		apitest.Call(t, n.Server, "POST", "/v1/record", `{"scope":"`+scope+`","key":"k","atMostOnce":true}`, apitest.AsTenant(n.Key))
+		n.Advance(time.Minute)
+	}
+	expiry := types.Date(time.UnixMilli(n.NowMs).Add(30*24*time.Hour - 2*time.Minute))
+	blocked := `warning keys_blocked: 2 keys are blocked, because the work may have been done; the oldest is in scope "payouts", ` +
+		"and its block expires on " + expiry
+
+	reader := apitest.AsTenant(n.AddKey("key_reader", fsm.ScopeRecordsRead, 0))
+	list := apitest.WantWarnings(t, n.Server, "/v1/warnings", reader, blocked, warnedLapsed)
+	assert.Equal(t, "Count", list.Warnings[0].Count, 2)
+	assert.Equal(t, "Action", list.Warnings[0].Action, "syllecta record list --waits-for person")
+	other := apitest.Call(t, n.Server, "GET", "/v1/admin/tenants/other/warnings", "", apitest.AsAdmin)
+	assert.Lacks(t, "another tenant's warnings", other.Body.String(), "payouts")
 }

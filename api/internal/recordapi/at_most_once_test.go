@@ -1,6 +1,7 @@
 package recordapi_test
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"testing"
@@ -12,7 +13,6 @@ import (
 	"github.com/syllecta/syllecta/api/internal/problem"
 	"github.com/syllecta/syllecta/api/internal/recordapi"
 	"github.com/syllecta/syllecta/api/types"
-	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
 )
@@ -51,16 +51,23 @@ func (k *oneKey) renew(fields string) string {
 	return k.send("renew", "POST", "/v1/record/renew", fields)
 }
 
+// grant claims the lock with fields that protect it, and returns its token as a field.
+func (k *oneKey) grant(fields string) (token string) {
+	k.t.Helper()
+	var grant types.ClaimResult
+	assert.Must(k.t, json.Unmarshal([]byte(k.claim(fields)), &grant))
+	if !grant.Locked || !grant.AtMostOnce {
+		k.t.Fatalf("the claim got %+v", grant)
+	}
+	return fmt.Sprintf(`"token":%q`, grant.Token)
+}
+
 // block lets a protected lock of the owner "a" lapse, and returns its token as a field.
 func (k *oneKey) block() (token string) {
 	k.t.Helper()
-	var grant types.ClaimResult
-	assert.Must(k.t, json.Unmarshal([]byte(k.claim(`"owner":"a","fingerprint":"f","atMostOnce":true`)), &grant))
-	if !grant.Locked || !grant.AtMostOnce {
-		k.t.Fatalf("the first claim got %+v", grant)
-	}
+	token = k.grant(`"owner":"a","fingerprint":"f","atMostOnce":true`)
 	k.node.Advance(time.Minute)
-	return fmt.Sprintf(`"token":%q`, grant.Token)
+	return token
 }
 
 const (
@@ -96,8 +103,29 @@ func TestWhatAClaimGetsAfterABlock(t *testing.T) {
 		{"a release", func(k *oneKey, token string) string { return k.release(token) }, `"ok":true`, isFree},
 		{"a release by owner", func(k *oneKey, _ string) string { return k.release(`"owner":"a","token":null`) }, `"ok":true`, isFree},
 		{"a release by another owner", func(k *oneKey, _ string) string { return k.release(`"owner":"c"`) }, `"ok":true`, isBlocked},
+		{"a release by an empty owner", func(k *oneKey, _ string) string { return k.release(`"owner":""`) }, `"status":400`, isBlocked},
 		{"a release by nobody", func(k *oneKey, _ string) string { return k.release(`"owner":null`) }, `"code":"missing_field"`, isBlocked},
 		{"the token and another owner", func(k *oneKey, token string) string { return k.release(token + `,"owner":"c"`) }, `"ok":true`, isFree},
+		{"the token and an empty owner", func(k *oneKey, token string) string { return k.release(`"owner":"",` + token) }, `"ok":true`, isFree},
+		{"the token and an invalid owner", func(k *oneKey, token string) string { return k.release(`"owner":"a\n",` + token) },
+			`"ok":true`, isFree},
+		{"a renewal with an empty owner", func(k *oneKey, token string) string { return k.renew(token + `,"owner":""`) },
+			`"ok":true`, `"locked":false`},
+		{"an invalid owner alone", func(k *oneKey, _ string) string { return k.release(`"owner":"a\n"`) }, `"code":"invalid_field"`, isBlocked},
+		{"a takeover that is released", func(k *oneKey, _ string) string { return k.release(k.grant(`"reconcile":true`)) }, `"ok":true`, isBlocked},
+		{"a takeover that is released after a new attempt", func(k *oneKey, _ string) string {
+			token := k.grant(`"reconcile":true`)
+			k.renew(token + `,"newAttempt":true`)
+			return k.release(token)
+		}, `"ok":true`, isFree},
+		{"a deletion during a takeover", func(k *oneKey, _ string) string {
+			k.grant(`"reconcile":true`)
+			return k.send("", "DELETE", "/v1/record", `"ifState":null`)
+		}, `delete it with ifState=locked`, `"locked":false`},
+		{"a deletion of a live lock", func(k *oneKey, _ string) string {
+			k.grant(`"reconcile":true`)
+			return k.send("", "DELETE", "/v1/record", `"ifState":"locked"`)
+		}, `"existed":true`, isFree},
 		{"the owner and another token", func(k *oneKey, _ string) string {
 			return k.release(`"owner":"a","token":"0123456789abcdef0123456789abcdef"`)
 		}, `"code":"lock_lost"`, isBlocked},
@@ -130,10 +158,6 @@ func TestBlockedClaimIsFinalAndFree(t *testing.T) {
 		assert.Lacks(t, "the problem", apitest.WantProblem(t, w, problem.KeyBlocked), `"locked"`, "retryAfterMs")
 	}
 	assert.Equal(t, "the metric", apitest.Counted(t, k.server, "syllecta_blocked_claims_total"), claims)
-	k.node.Advance(10 * time.Second)
-	var facts cluster.APIFacts
-	k.server.Records.AddFacts(&facts)
-	assert.Equal(t, "the claims that cause the warning", facts.BlockedClaims, claims)
 
 	_, codes := apitest.SendBatch(t, k.server, k.apiKey, apitest.NewClaim(1), `{"claim":{"scope":"s","key":"k"}}`, apitest.NewClaim(2))
 	assert.Equal(t, "the results of a batch", codes, "ok key_blocked ok")
@@ -179,4 +203,56 @@ func TestFollowerLeavesTheLevelToTheLeader(t *testing.T) {
 	const claim = `{"scope":"s","key":"k","atMostOnce":true}`
 	w := apitest.Call(t, p.FollowerAPI, "POST", "/v1/batch", apitest.Operations(`{"claim":`+claim+`}`), apitest.AsTenant(p.Key))
 	assert.Contains(t, "the response", w.Body.String(), `"atMostOnce":true`)
+}
+
+func TestHowLongALockBlocksItsKey(t *testing.T) {
+	t.Parallel()
+	const day, middlewares = 24 * time.Hour, `"key":"0123456789abcdef0123456789abcdef:k","fingerprint":"f"`
+	for _, c := range []struct {
+		name                        string
+		claim                       string
+		level                       uint32
+		defaultTTL, maxTTL, planTTL time.Duration // 0 is the default
+		lock, result                time.Duration
+	}{
+		{name: "atMostOnce", claim: `"key":"k","atMostOnce":true`, lock: 30 * day, result: day},
+		{name: "reconcile", claim: `"key":"k","reconcile":true`, lock: 30 * day, result: day},
+		{name: "unprotected", claim: `"key":"k"`, lock: day, result: day},
+		{name: "its own TTL", claim: `"key":"k","atMostOnce":true,"ttlSeconds":3600`, lock: time.Hour, result: time.Hour},
+		{name: "the middleware's", claim: middlewares + `,"atMostOnce":true`, lock: day, result: day},
+		{name: "a longer default", claim: `"key":"k","atMostOnce":true`, defaultTTL: 40 * day, maxTTL: 90 * day, lock: 40 * day, result: 40 * day},
+		{name: "a higher limit", claim: `"key":"k","atMostOnce":true`, maxTTL: 90 * day, lock: 30 * day, result: day},
+		{name: "the node's limit", claim: `"key":"k","atMostOnce":true`, maxTTL: 7 * day, lock: 7 * day, result: day},
+		{name: "the plan's limit", claim: `"key":"k","atMostOnce":true`, planTTL: 2 * day, lock: 2 * day, result: day},
+		{name: "at level 17", claim: `"key":"k","atMostOnce":true`, level: fsm.Level17, lock: day, result: day},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			n, key := fakenode.NewAtLevel(t, "n1", cmp.Or(c.level, fsm.FeatureLevel))
+			s := apitest.NewServer(t, n, func(cfg *api.Config) { cfg.DefaultTTL, cfg.MaxRecordTTL = c.defaultTTL, c.maxTTL })
+			n.SetPlan(fsm.Plan{Name: "gold", MaxTTLMs: c.planTTL.Milliseconds()})
+			claim := types.Claim{Scope: "s"}
+			assert.Must(t, json.Unmarshal([]byte("{"+c.claim+"}"), &claim))
+			send := func(method, path, fields string, out any) {
+				w := apitest.Call(t, s, method, path, `{"scope":"s",`+fields+`}`, apitest.AsTenant(key))
+				apitest.MustHaveStatus(t, method+" "+path, w, 200)
+				assert.Must(t, json.Unmarshal(w.Body.Bytes(), out))
+			}
+			expiresAtMs := func() int64 {
+				view, _, err := n.Read(t.Context(), fsm.RecordID{Tenant: 1, Scope: "s", Key: claim.Key})
+				assert.Must(t, err)
+				return view.ExpiresAtMs
+			}
+
+			var grant types.ClaimResult
+			grantedAtMs := n.NowMs
+			send("POST", "/v1/record", c.claim, &grant)
+			held := fmt.Sprintf(`"key":%q,"token":%q`, claim.Key, grant.Token)
+			n.Advance(time.Second)
+			send("POST", "/v1/record/renew", held, new(types.RenewedLock))
+			assert.Equal(t, "the lock's expiry", expiresAtMs(), grantedAtMs+c.lock.Milliseconds())
+
+			send("PUT", "/v1/record", held+`,"body":1`, new(types.Completed))
+			assert.Equal(t, "the result's expiry", expiresAtMs(), n.NowMs+c.result.Milliseconds())
+		})
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/syllecta/syllecta/cluster"
+	"github.com/syllecta/syllecta/fsm"
 )
 
 // monitoredNode is threeNodes with the further methods that a Monitor uses.
@@ -19,6 +20,8 @@ type monitoredNode struct {
 func (*monitoredNode) ID() string                     { return "n1" }
 func (*monitoredNode) Clock() (time.Time, bool)       { return time.UnixMilli(nowMs), true }
 func (n *monitoredNode) LeaderlessFor() time.Duration { return n.leaderless }
+
+func (*monitoredNode) LapsedLocks() map[fsm.TenantID]fsm.LapsedLocks { return nil }
 
 func monitorOf(n Node) *Monitor {
 	return NewMonitor(func() (View, time.Time, bool) { return View{Node: n}, time.UnixMilli(nowMs), true })

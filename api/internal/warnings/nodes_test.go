@@ -114,10 +114,6 @@ func TestWarningsOfNodes(t *testing.T) {
 		"warning locks_failing: n2 failed 61 commands on its Redis-compatible endpoint in 10 min": {
 			APIFacts: cluster.APIFacts{LockFailures: 61},
 		},
-		"warning keys_blocked: n2 rejected 1 claim in 10 min because a lapsed lock blocks the key: resolve the lock, " +
-			"or many at once with syllecta record release --tenant SLUG": {
-			APIFacts: cluster.APIFacts{BlockedClaims: 1},
-		},
 		"warning invalid_signatures: n2 rejected 61 webhooks with invalid signatures in 10 min: has a provider's secret changed?": {
 			APIFacts: cluster.APIFacts{InvalidSignatures: 61},
 		},
