@@ -79,8 +79,8 @@ func TestListLocks(t *testing.T) {
 	const outageMs = 86_400_000 // which moves what is to come, and nothing that has happened
 	j.apply(noon2026, SetWallOffset{OffsetMs: outageMs})
 	found, _ := listAll(j.m, LockQuery{Tenant: 1, Scope: "mails", State: StateLapsed, Limit: 1}, noon2026+leaseMs, nil)
-	want := HeldLock{Scope: "mails", Key: "short", Owner: "o:me", Fingerprint: "f", Fence: found[0].Fence, State: StateLapsed, WaitsFor: WaitsForRetry,
-		CreatedAtMs: noon2026, LeaseEndMs: noon2026 + outageMs + leaseMs, ExpiresAtMs: noon2026 + outageMs + ttlMs}
+	want := HeldLock{Scope: "mails", Key: "short", Owner: "o:me", Fingerprint: "f", Fence: found[0].Fence, State: StateLapsed,
+		WaitsFor: WaitsForRetry, CreatedAtMs: noon2026, LeaseEndMs: noon2026 + outageMs + leaseMs, ExpiresAtMs: noon2026 + outageMs + ttlMs}
 	if found[0] != want || want.Fence == 0 {
 		t.Errorf("listed %+v, want %+v", found[0], want)
 	}
@@ -338,4 +338,30 @@ func TestLocksInTheOtherStateAreNotDecoded(t *testing.T) {
 			assert.Equal(t, "counted", counts[1].Count, 1)
 		})
 	}
+}
+
+// TestCountLocksInParts has more locks than one call reads, and many more than the query's limit.
+func TestCountLocksInParts(t *testing.T) {
+	t.Parallel()
+	const harmless = 10_000
+	j := newJournal(t)
+	j.apply(noon2026, RaiseFeatureLevel{Level: Level18, Version: "0.18.0"})
+	claimOf := func(key string, lease int64) Claim {
+		return Claim{ID: newID(1, "orders", key), Owner: "o:me", Token: tok(1), LeaseMs: lease, TTLMs: ttlMs}
+	}
+	blocked := claimOf("blocked", leaseMs)
+	blocked.AtMostOnce = true
+	cmds := []Command{blocked, claimOf("live", 2*leaseMs)}
+	for i := range harmless {
+		cmds = append(cmds, claimOf(fmt.Sprint(i, strings.Repeat("x", 300)), leaseMs))
+	}
+	for entry := range slices.Chunk(cmds, 1000) {
+		j.entry(noon2026, entry...)
+	}
+
+	var counts LockCounts
+	found, parts := listAll(j.m, LockQuery{Tenant: 1, Limit: 1, Counts: &counts}, noon2026+leaseMs, nil)
+	assert.Equal(t, "counts", counts, LockCounts{Locked: 1, Lapsed: harmless + 1, Blocked: 1})
+	assert.Equal(t, "returned locks", len(found), 0)
+	assert.Equal(t, "the count takes several calls", parts > 1, true)
 }
