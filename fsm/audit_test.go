@@ -687,3 +687,36 @@ func TestWebhooksWriteImpliesTheLesserScopes(t *testing.T) {
 		}
 	}
 }
+
+func TestAuditOfADeletedLock(t *testing.T) {
+	t.Parallel()
+	id := recordID("k")
+	claim := Claim{ID: id, Owner: "a", Token: tok(1), LeaseMs: leaseMs, TTLMs: dayMs}
+	for _, c := range []struct {
+		level uint32
+		state State
+		want  []AuditChange // after the scope and the key
+	}{
+		{Level17, StateLapsed, []AuditChange{}},
+		{Level18, StateLapsed, []AuditChange{{"lock", "lapsed", "released"}}},
+		{Level18, StateLocked, []AuditChange{{"lock", "locked", "released"}}},
+		{Level18, StateCompleted, []AuditChange{}},
+	} {
+		j := newJournal(t)
+		j.apply(noon2026, RaiseFeatureLevel{Level: c.level, Version: "0.18.0"})
+		j.apply(noon2026, claim)
+		atMs := int64(noon2026)
+		switch c.state {
+		case StateLapsed:
+			atMs += leaseMs
+		case StateCompleted:
+			j.apply(atMs, Complete{ID: id, Status: 200, Headers: []byte("{}"), Body: []byte("1"), TTLMs: dayMs})
+		}
+		j.apply(atMs, Audited{ada, Delete{ID: id, IfState: c.state}})
+
+		entries := entriesOf(j.m)
+		last := entries[len(entries)-1]
+		assert.MustEqual(t, "action", last.Action, "record.delete")
+		assert.DeepEqual(t, fmt.Sprintf("changes of a %s record at level %d", c.state, c.level), last.Changes[2:], c.want)
+	}
+}

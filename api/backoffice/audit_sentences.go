@@ -127,7 +127,14 @@ func sentenceOf(e *types.AuditEntry, tenant string) (_ change, stated []string) 
 	case "record.complete":
 		return change{Text: "Saved the result of record", Name: after["scope"] + " / " + after["key"], Rest: of}, []string{"scope", "key"}
 	case "record.delete":
-		return change{Text: "Deleted record", Name: before["scope"] + " / " + before["key"], Rest: of}, []string{"scope", "key"}
+		text := "Deleted record"
+		switch before["lock"] {
+		case "lapsed":
+			text = "Released the lapsed lock of record"
+		case "locked":
+			text = "Released the active lock of record"
+		}
+		return change{Text: text, Name: before["scope"] + " / " + before["key"], Rest: of}, []string{"scope", "key", "lock"}
 	case "records.release":
 		n, _ := strconv.ParseInt(after["locks"], 10, 64)
 		return change{Text: "Released " + count(n, "lapsed lock", "lapsed locks") + " in scope", Name: after["scope"], Rest: of},

@@ -33,6 +33,8 @@ func TestWordsAboutChanges(t *testing.T) {
 		{entry("event.replay", "evt_1", "", "events", "", "1"), change{"Replayed", "1 event", "of shop", ""}},
 		{entry("event.forget", "evt_1", "", "events", "", "1"), change{"Allowed a resend of event", "evt_1", "of shop", ""}},
 		{entry("event.ignore", "evt_1", "", "events", "", "12"), change{"Ignored", "12 events", "of shop", ""}},
+		{entry("record.delete", "ten_1", "shop", "scope", "orders", "", "key", "7", "", "lock", "locked", "released"),
+			change{"Released the active lock of record", "orders / 7", "of shop", ""}},
 		{entry("record.delete", "ten_1", "shop", "scope", "orders", "", "key", "7", ""), change{"Deleted record", "orders / 7", "of shop", ""}},
 		{entry("records.release", "ten_1", "shop", "scope", "", "orders", "locks", "", "12"),
 			change{"Released 12 lapsed locks in scope", "orders", "of shop", ""}},
