@@ -14,6 +14,7 @@ func TestIncidentHeadlines(t *testing.T) {
 		"source_refusing":                           "1 source is rejecting webhooks.",
 		"key_expired":                               "1 expired API key is still in use.",
 		"source_dropping source_dropping":           "1 source has dropped webhooks.",
+		"events_failed keys_blocked locks_lapsed":   "3 keys are blocked. 3 events failed.",
 		"events_held":                               "3 events are held.",
 		"source_unmatched":                          "1 source has unmatched events.",
 		"events_failed events_held events_stuck":    "3 events are retrying. 3 events failed.",

@@ -19,7 +19,7 @@ type overviewPage struct {
 	// Rejected is set if claims or events were rejected in the selected period.
 	Rejected bool
 	// First is set while the tenant has hardly used the API: no replays, no events, no rejections, and fewer than ten
-	// claims. The page then shows a tutorial instead of the chart.
+	// claims, none of which has blocked its key. The page then shows a tutorial instead of the chart.
 	First *firstSteps
 	// Period is the name of the selected period. Unit is the heading of the table's first column.
 	Period, Unit string
@@ -50,7 +50,8 @@ func overview(ctx context.Context, v *visit) (page, error) {
 		return nil, err
 	}
 
-	if u.Total.Replays == 0 && u.Total.Events == 0 && u.Total.Rejected == 0 && u.Total.Claims < 10 {
+	hardlyUsed := u.Total.Replays == 0 && u.Total.Events == 0 && u.Total.Rejected == 0 && u.Total.Claims < 10
+	if hardlyUsed && v.warned("keys_blocked").items == 0 {
 		v.Live = time.Second
 		first := &firstSteps{Server: v.b.origin(v.r), Claimed: u.Total.Claims > 0, MayAddSource: v.allows("webhooks:write")}
 		return overviewPage{Says: "Claim a key, or receive a webhook.", First: first}, nil

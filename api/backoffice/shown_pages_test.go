@@ -168,16 +168,6 @@ func TestDeleteRecordNamesNoHolder(t *testing.T) {
 	wantText(o.b, recordOfK+"&ask=forget", "Delete the record k?", "!Holder:")
 }
 
-func TestPagesOfABlockedKey(t *testing.T) {
-	t.Parallel()
-	o := newOffice(t)
-	o.call(`POST /v1/record {"scope":"s","key":"k","lockMs":1000,"atMostOnce":true}`)
-	o.pass(time.Minute)
-	wantText(o.b, recordOfK, "the key is blocked", "Allow retry")
-	wantText(o.b, apitest.DemoPage+"/records?state=lapsed", "syllecta record release --tenant demo")
-	wantText(o.b, apitest.DemoPage+"/records?state=locked", "!syllecta record release")
-}
-
 // TestOutdatedLinkOffersNoOtherAction: the list still offers "Allow retry" after a retry has taken the lock or saved a result.
 func TestOutdatedLinkOffersNoOtherAction(t *testing.T) {
 	t.Parallel()

@@ -47,7 +47,8 @@ func TestLockIsTakenOverUnderTheDialog(t *testing.T) {
 	b.click("Delete lock")
 	b.see("Holder: worker-b")
 	b.click("Delete lock")
-	b.see("This key has no result and no lock.")
+	b.see("Lock released.")
+	assert.Equal(t, "state", record().State, "absent")
 }
 
 func TestDestinationIsReplacedUnderTheDialog(t *testing.T) {

@@ -25,7 +25,7 @@ func TestRecordTablesFitEveryWidth(t *testing.T) {
 
 	// A key that is squeezed into a narrower column is unreadable, even if the page does not scroll.
 	const minKeyWidth = 100
-	for _, state := range []string{"lapsed", "locked", "any"} {
+	for _, state := range []string{"blocked", "lapsed", "locked", "any"} {
 		b.open(d.Nodes[0].URL + "/backoffice/t/demo/records?state=" + state)
 		b.see("payout-")
 		assert.MustGet(evaluate[bool](b, `paused = true`))
@@ -70,11 +70,16 @@ func TestEventTypesAreNotCutOff(t *testing.T) {
 	b.photograph("events-long-types")
 }
 
-// addWideRecords adds a lapsed lock, a held lock and a completed record with long keys and owners. Each lock was taken over.
+// addWideRecords adds a blocked key, a lapsed lock, a held lock and a completed record with long keys and owners. Each lock but
+// the first was taken over.
 func addWideRecords(t *testing.T, d *dev) {
 	claimOf := func(name string) types.Claim {
 		return types.Claim{Scope: "payouts", Key: "payout-" + name + strings.Repeat("-0123456789abcdef", 3), Owner: longOwner + "a"}
 	}
+	blocked := claimOf("blocked")
+	blocked.AtMostOnce = true
+	blocked.LockMs = new(int64(shortLeaseMs))
+	assert.MustGet(d.demo.ClaimRecord(t.Context(), blocked))
 	takeOver(t, d.demo, claimOf("completed"), longOwner+"b", `{"status":"paid"}`)
 
 	for name, leaseMs := range map[string]int64{"lapsed": shortLeaseMs, "held": 3_600_000} {
@@ -83,6 +88,7 @@ func addWideRecords(t *testing.T, d *dev) {
 		assert.MustGet(d.demo.ClaimRecord(t.Context(), claim))
 		claim.Owner = longOwner + "b"
 		claim.LockMs = &leaseMs
+		claim.Reconcile = true // has the longest text under "Waits for"
 		testcluster.Eventually(t, "the lock is taken over", func() bool { return assert.MustGet(d.demo.ClaimRecord(t.Context(), claim)).Locked })
 	}
 	testcluster.Eventually(t, "the lock has lapsed", func() bool {
