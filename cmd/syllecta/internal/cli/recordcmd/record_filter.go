@@ -68,7 +68,7 @@ func listRecords(ctx context.Context, c *client.Client, query types.LockQuery) (
 		if found >= limit {
 			break
 		}
-		if found > 0 && !query.Filtered() {
+		if found > 0 && !query.Filtered() && query.WaitsFor == "" {
 			break
 		}
 
@@ -85,5 +85,5 @@ func listRecords(ctx context.Context, c *client.Client, query types.LockQuery) (
 			*all.Searched += *page.Searched
 		}
 	}
-	return all, nil
+	return all, checkWaitsForApplied(query, all.Records)
 }

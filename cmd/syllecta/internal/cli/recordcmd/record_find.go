@@ -123,7 +123,7 @@ func foundTable(t *cli.Terminal, found *types.LockList, first string) table.Writ
 		}
 	}
 	for _, l := range found.Records {
-		add(l.Scope, l.Key, l.State, l.LockedAt, l.Owner, l.Fence, takeoverNote(l.Takeovers, l.EarlierHolder))
+		add(l.Scope, l.Key, l.State, l.LockedAt, l.Owner, l.Fence, lockNote(&l))
 	}
 	for _, r := range found.Completed {
 		add(r.Scope, r.Key, "completed", r.CreatedAt, r.Owner, r.Fence, takeoverNote(r.Takeovers, r.EarlierHolder))
