@@ -197,6 +197,9 @@ func atLevel18(tb testing.TB) *journal {
 		tb.Fatalf("the takeover gave %+v", r)
 	}
 	j.apply(0, Renew{ID: c.ID, Token: c.Token, KeepLease: true, NewAttempt: true})
+	if r := j.apply(0, Audited{goldenBy, Delete{newID(1, "level", "17"), StateLapsed}}); !r.Existed {
+		tb.Fatalf("the deletion gave %+v", r)
+	}
 	return j
 }
 
