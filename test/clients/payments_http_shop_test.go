@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -88,11 +89,12 @@ type plainClick struct {
 	stdout, stderr bytes.Buffer
 }
 
-// click starts the recipe. It reconciles if it gets a search lag.
-func (s *plainShop) click(searchLag ...string) *plainClick {
+// click starts the recipe with the arguments that follow the order.
+func (s *plainShop) click(args ...string) *plainClick {
 	s.t.Helper()
 	c := &plainClick{shop: s, ended: make(chan error, 1)}
-	cmd := s.command(s.t, slices.Concat(s.recipe, []string{plainOrder}, searchLag)...)
+	cmd := s.command(s.t, slices.Concat(s.recipe, []string{plainOrder}, args)...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // see kill
 	cmd.Env = append(cmd.Env, "no_proxy=127.0.0.1", "SYLLECTA_SERVER="+s.servers)
 	cmd.Dir = s.dir
 	cmd.Stdout = &c.stdout
@@ -151,12 +153,18 @@ func (c *plainClick) wantFailure(message string) {
 	assert.Contains(t, "the error", c.stderr.String(), message)
 }
 
+// kill ends the click together with its children, because a subshell would go on retrying its request.
+func (c *plainClick) kill() {
+	c.shop.t.Helper()
+	assert.Must(c.shop.t, syscall.Kill(-c.process.Pid, syscall.SIGKILL))
+}
+
 // crashInCharge kills the click while the provider has its charge, and lets the lease expire.
 func (c *plainClick) crashInCharge() {
 	t := c.shop.t
 	t.Helper()
 	response := c.calls("charge")
-	assert.Must(t, c.process.Kill())
+	c.kill()
 	response <- "lost"
 	c.wantFailure("")
 	c.shop.expireLease()
@@ -169,7 +177,7 @@ func (s *plainShop) record() *types.RecordState {
 	return record
 }
 
-// expireLease requires that the order is still locked. It then shortens the lease in the holder's name, to spare the test a minute.
+// expireLease requires that the order is still locked. It then shortens the lease in the holder's name, to spare the test the wait.
 func (s *plainShop) expireLease() {
 	s.t.Helper()
 	held := s.record()

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -17,14 +18,15 @@ import (
 	"github.com/syllecta/syllecta/test/testcluster"
 )
 
-// The search lags, in seconds: one that no test outlasts, and one that a test can wait for.
-const (
-	longLag  = "3600"
-	shortLag = "1"
-)
+// plainLease is a lease that no test outlasts, in seconds.
+const plainLease = "3600"
 
-// protections has the arguments that select each recipe.
-var protections = map[string][]string{"atMostOnce": nil, "reconcile": {longLag}}
+// The arguments that select each protection.
+var (
+	reconcileArgs  = []string{plainLease}
+	atMostOnceArgs = []string{plainLease, "--at-most-once"}
+	protections    = map[string][]string{"atMostOnce": atMostOnceArgs, "reconcile": reconcileArgs}
+)
 
 func shellPayer(t *testing.T) []string {
 	testcluster.Need(t, "bash", "curl", "jq")
@@ -40,12 +42,13 @@ func TestPaymentWithPlainHTTP(t *testing.T) {
 	recipe := shellPayer(t)
 	testPlainPayments(t, recipe)
 
-	t.Run("an invalid search lag locks nothing", func(t *testing.T) {
+	t.Run("invalid arguments lock nothing", func(t *testing.T) {
 		s := newPlainShop(t, &cluster, recipe)
-		for _, lag := range []string{"15m", "900.5", "-900"} {
-			s.click(lag).wantFailure("the search lag must be")
-			assert.MustEqual(t, "the order's state", s.record().State, "absent")
+		for _, lease := range []string{"", "15m", "900.5", "-900", "0"} {
+			s.click(lease).wantFailure("the lease must be")
 		}
+		s.click(plainLease, "--atmostonce").wantFailure("the third argument")
+		assert.Equal(t, "the order's state", s.record().State, "absent")
 	})
 }
 
@@ -56,29 +59,42 @@ func TestPaymentWithJava(t *testing.T) {
 
 	t.Run("run releases after a failure, but not after a takeover", func(t *testing.T) {
 		s := newPlainShop(t, &cluster, recipe)
-		first := s.click("unprotected")
+		first := s.click(plainLease, "--unprotected")
 		first.calls("charge") <- ""
 		first.wantFailure("has failed")
 		assert.Equal(t, "the state after a failure", s.record().State, "absent")
 
 		s.leaveLapsedLock()
-		second := s.click("unprotected")
+		second := s.click(plainLease, "--unprotected")
 		second.calls("charge") <- ""
 		second.wantFailure("has failed")
 		assert.Equal(t, "the state after a takeover", s.record().State, "locked")
 	})
+	t.Run("a lease within the search lag locks nothing", func(t *testing.T) {
+		s := newPlainShop(t, &cluster, recipe)
+		s.click("60").wantFailure("longer than the search lag")
+		assert.Equal(t, "the order's state", s.record().State, "absent")
+	})
+	t.Run("a SafeError of the lookup keeps the lock", func(t *testing.T) {
+		s := newPlainShop(t, &cluster, recipe)
+		s.leaveLapsedLock()
+		click := s.click(reconcileArgs...)
+		click.calls("look-up") <- "refused"
+		click.wantFailure("the lookup has failed")
+		assert.Equal(t, "the order's state", s.record().State, "locked")
+	})
 }
 
 func testPlainPayments(t *testing.T, recipe []string) {
-	for name, lag := range protections {
+	for name, args := range protections {
 		t.Run("the leader is killed during the charge/"+name, func(t *testing.T) {
 			s := newPlainShop(t, &cluster, recipe)
-			click := s.click(lag...)
+			click := s.click(args...)
 			response := click.calls("charge")
 			withoutLeader(t, func(string) {
 				response <- "pi_1"
 				click.wantPayment("pi_1")
-				s.click(lag...).wantPayment("pi_1")
+				s.click(args...).wantPayment("pi_1")
 			})
 		})
 	}
@@ -94,81 +110,99 @@ func testPlainPayments(t *testing.T, recipe []string) {
 
 var plainStories = map[string]func(*testing.T, *plainShop){
 	"a decline frees the order for another card": func(t *testing.T, s *plainShop) {
-		for _, lag := range protections {
-			declined := s.click(lag...)
+		for _, args := range protections {
+			declined := s.click(args...)
 			declined.calls("charge") <- "declined"
 			declined.wantFailure("declined")
 			assert.MustEqual(t, "the state after a decline", s.record().State, "absent")
 		}
-		paid := s.click()
+		paid := s.click(atMostOnceArgs...)
 		paid.calls("charge") <- "pi_1"
 		paid.wantPayment("pi_1")
 		assert.Greater(t, "the record's TTL", time.Until(s.record().Record.ExpiresAt.Time), 29*24*time.Hour)
 	},
-	"a crash after the charge blocks the key": func(_ *testing.T, s *plainShop) {
-		s.click().crashInCharge()
-		s.click().wantFailure("key_blocked")
-		s.click().wantFailure("key_blocked") // the rejected click has not freed the key
-	},
-	"an unknown outcome blocks the key": func(_ *testing.T, s *plainShop) {
-		click := s.click()
-		click.calls("charge") <- ""
-		click.wantFailure("")
-		s.expireLease()
-		s.click().wantFailure("key_blocked")
-	},
-	"the lookup finds the charge of a crashed click": func(_ *testing.T, s *plainShop) {
-		s.click(longLag).crashInCharge()
-		s.click().wantFailure("key_blocked")
-		click := s.click(longLag)
+	"a crash after the charge blocks the key until a lookup finds it": func(_ *testing.T, s *plainShop) {
+		s.click(atMostOnceArgs...).crashInCharge()
+		s.click(atMostOnceArgs...).wantFailure("key_blocked")
+		s.click(atMostOnceArgs...).wantFailure("key_blocked") // the rejected click has not freed the key
+		click := s.click(reconcileArgs...)
 		click.calls("look-up") <- "pi_1"
 		click.wantPayment("pi_1")
-		s.click(longLag).wantPayment("pi_1")
+		s.click(reconcileArgs...).wantPayment("pi_1")
 	},
-	"an early or failed lookup keeps the lock": func(_ *testing.T, s *plainShop) {
-		s.click(longLag).crashInCharge()
-		early := s.click(longLag)
-		early.calls("look-up") <- "none"
-		early.wantFailure("may still succeed")
+	"an unknown outcome keeps the whole lease, and then blocks the key": func(t *testing.T, s *plainShop) {
+		click := s.click(atMostOnceArgs...)
+		click.calls("charge") <- ""
+		click.wantFailure("")
+		assert.Greater(t, "the rest of the lease, in ms", s.record().LeaseRemainingMs, plainSearchLag.Milliseconds())
 		s.expireLease()
-		failed := s.click(shortLag)
-		failed.calls("look-up") <- ""
-		failed.wantFailure("")
-		s.expireLease()
+		s.click(atMostOnceArgs...).wantFailure("key_blocked")
 	},
-	"the search lag restarts with each charge": func(t *testing.T, s *plainShop) {
-		s.click(shortLag).crashInCharge()
-		time.Sleep(2 * time.Second) // the search lag, which the script rounds up
-		restart := time.Now().Truncate(time.Millisecond)
-		click := s.click(shortLag)
-		click.calls("look-up") <- "none"
-		click.calls("charge") <- "declined"
-		click.wantFailure("declined")
-		s.expireLease() // even a decline keeps a lock that was taken over
-
-		next, err := s.ClaimRecord(t.Context(), types.Claim{Scope: chargeScope, Key: plainOrder, Reconcile: true})
+	"an empty payment is not saved": func(t *testing.T, s *plainShop) {
+		click := s.click(reconcileArgs...)
+		click.calls("charge") <- "\n"
+		click.wantFailure("the outcome is unknown")
+		assert.Equal(t, "the order's state", s.record().State, "locked")
+	},
+	"a saved failure is no payment": func(t *testing.T, s *plainShop) {
+		_, err := s.CompleteRecord(t.Context(), types.Completion{Scope: chargeScope, Key: plainOrder, Status: http.StatusInternalServerError})
 		assert.Must(t, err)
-		assert.AtLeast(t, "the time from the second click to earlierAttemptAt", next.EarlierAttemptAt.Sub(restart), 0)
+		s.click(reconcileArgs...).wantFailure("the saved result is a failure")
 	},
-	"a click that was taken over during its charge reports no payment": func(_ *testing.T, s *plainShop) {
-		slow := s.click(longLag)
-		charge := slow.calls("charge")
-		s.expireLease()
-		next := s.click(longLag)
-		lookup := next.calls("look-up")
-		charge <- "pi_1"
-		slow.wantFailure("lock_lost")
-		lookup <- "pi_1"
+	"a failed lookup keeps the lock": func(t *testing.T, s *plainShop) {
+		s.leaveLapsedLock()
+		click := s.click(reconcileArgs...)
+		click.calls("look-up") <- ""
+		click.wantFailure("")
+		assert.Equal(t, "the order's state", s.record().State, "locked")
+	},
+	"after a takeover and a decline, the next click looks at once": func(t *testing.T, s *plainShop) {
+		s.leaveLapsedLock()
+		declined := s.click(reconcileArgs...)
+		declined.calls("look-up") <- "none"
+		declined.calls("charge") <- "declined"
+		declined.wantFailure("declined")
+		assert.MustEqual(t, "the state after the decline", s.record().State, "lapsed")
+
+		next := s.click(reconcileArgs...)
+		next.calls("look-up") <- "none"
+		next.calls("charge") <- "pi_1"
 		next.wantPayment("pi_1")
 	},
-	"a claim whose response is lost is undone": func(t *testing.T, s *plainShop) {
+	"a click that was taken over neither charges nor reports a payment": func(_ *testing.T, s *plainShop) {
+		slowCharge := s.click(reconcileArgs...)
+		charge := slowCharge.calls("charge")
+		s.expireLease()
+		slowLookup := s.click(reconcileArgs...)
+		staleLookup := slowLookup.calls("look-up")
+		s.expireLease()
+		last := s.click(reconcileArgs...)
+		lookup := last.calls("look-up")
+
+		charge <- "pi_1"
+		slowCharge.wantFailure("lock_lost")
+		staleLookup <- "none"
+		slowLookup.wantFailure("lock_lost")
+		lookup <- "pi_1"
+		last.wantPayment("pi_1")
+	},
+	"a claim that is granted after its first release is undone": func(t *testing.T, s *plainShop) {
+		var owner atomic.Pointer[string]
+		var lateClaim sync.Once
 		s.servers = rewritingProxy(t, func(request, response string) (int, string) {
-			if request == "POST /v1/record" {
-				return http.StatusRequestTimeout, "the grant is lost"
+			if request == "POST /v1/record/release" {
+				lateClaim.Do(func() {
+					_, err := s.ClaimRecord(t.Context(), types.Claim{Scope: chargeScope, Key: plainOrder, Owner: *owner.Load(), AtMostOnce: true})
+					assert.Equal(t, "the error of the late claim", err, nil)
+				})
+				return http.StatusOK, response
 			}
-			return http.StatusOK, response
+			if owner.Swap(&s.record().Owner) == nil {
+				return http.StatusGatewayTimeout, "the grant is lost"
+			}
+			return http.StatusRequestTimeout, "give up" // ends the retries, which would take 15 seconds
 		})
-		s.click().wantFailure("the grant is lost")
+		s.click(atMostOnceArgs...).wantFailure("give up")
 		assert.Equal(t, "the order's state", s.record().State, "absent")
 	},
 	"the first response to each request is lost": func(t *testing.T, s *plainShop) {
@@ -179,7 +213,7 @@ var plainStories = map[string]func(*testing.T, *plainShop){
 			}
 			return http.StatusOK, response
 		})
-		click := s.click(longLag)
+		click := s.click(reconcileArgs...)
 		click.calls("charge") <- "pi_1"
 		click.wantPayment("pi_1")
 	},
@@ -188,7 +222,7 @@ var plainStories = map[string]func(*testing.T, *plainShop){
 		s.servers = rewritingProxy(t, func(_, response string) (int, string) {
 			return http.StatusOK, strings.Replace(response, `"takeover":false`, `"takeover":true`, 1)
 		})
-		s.click().wantFailure("an earlier")
+		s.click(atMostOnceArgs...).wantFailure("an earlier")
 		assert.Equal(t, "the order's state", s.record().State, "locked")
 	},
 }
@@ -198,21 +232,7 @@ var plainStories = map[string]func(*testing.T, *plainShop){
 func rewritingProxy(t *testing.T, rewrite func(request, response string) (status int, body string)) (url string) {
 	node, _, _ := strings.Cut(cluster.Servers, ",")
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		body, _ := io.ReadAll(r.Body) // the node rejects an incomplete one
-		request := assert.MustGet(http.NewRequestWithContext(r.Context(), r.Method, node+r.URL.Path, bytes.NewReader(body)))
-		request.Header.Set("Authorization", r.Header.Get("Authorization"))
-		response, err := http.DefaultClient.Do(request)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusBadGateway)
-			return
-		}
-		defer response.Body.Close()
-		body, err = io.ReadAll(response.Body)
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusBadGateway)
-			return
-		}
-		status, text := response.StatusCode, string(body)
+		status, text := passToNode(r, node)
 		if status == http.StatusOK {
 			status, text = rewrite(r.Method+" "+r.URL.Path, text)
 		}
@@ -221,6 +241,23 @@ func rewritingProxy(t *testing.T, rewrite func(request, response string) (status
 	}))
 	t.Cleanup(proxy.Close)
 	return proxy.URL
+}
+
+// passToNode sends a request on to a node, and follows its redirect. If no node responds, the status is 502.
+func passToNode(r *http.Request, node string) (status int, text string) {
+	body, _ := io.ReadAll(r.Body) // the node rejects an incomplete one
+	request := assert.MustGet(http.NewRequestWithContext(r.Context(), r.Method, node+r.URL.Path, bytes.NewReader(body)))
+	request.Header.Set("Authorization", r.Header.Get("Authorization"))
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return http.StatusBadGateway, err.Error()
+	}
+	defer response.Body.Close()
+	body, err = io.ReadAll(response.Body)
+	if err != nil {
+		return http.StatusBadGateway, err.Error()
+	}
+	return response.StatusCode, string(body)
 }
 
 // TestPaymentsAtAnOlderLeader runs both recipes against the last release that ignores atMostOnce and reconcile.
@@ -239,15 +276,9 @@ func TestPaymentsAtAnOlderLeader(t *testing.T) {
 	assert.Must(t, old.Start(oldBinary, dir, nil))
 
 	for language, recipe := range recipes {
-		for name, lag := range protections {
+		for name, args := range protections {
 			t.Run(language+"/"+name, func(t *testing.T) {
-				s := newPlainShop(t, &old, recipe)
-				s.click(lag...).wantFailure("did not confirm atMostOnce")
-				assert.Equal(t, "the state of a new order", s.record().State, "absent")
-
-				s.leaveLapsedLock()
-				s.click(lag...).wantFailure("did not confirm atMostOnce")
-				assert.Equal(t, "the state after a takeover", s.record().State, "locked")
+				newPlainShop(t, &old, recipe).click(args...).wantFailure("did not confirm atMostOnce")
 			})
 		}
 	}

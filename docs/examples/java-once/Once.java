@@ -28,6 +28,15 @@ public class Once {
         }
     }
 
+    /** The cluster has rejected every copy of a request, so the request has changed nothing. */
+    private static class Rejection extends IOException {
+        private static final long serialVersionUID = 1;
+
+        Rejection(String message) {
+            super(message);
+        }
+    }
+
     /** A response of the cluster. sentAt is when its request left, which is before the cluster began a lease. */
     private record Reply(JsonObject body, long sentAt) {
         boolean isTrue(String field) {
@@ -44,11 +53,6 @@ public class Once {
         Attempt attempt() {
             return new Attempt(grant.body().get("fence").getAsLong(), takeover());
         }
-
-        boolean earlierAttemptIsOlderThan(Duration age) {
-            JsonElement start = grant.body().get("earlierAttemptAt");
-            return start != null && Instant.parse(start.getAsString()).plus(age).isBefore(Instant.now());
-        }
     }
 
     private interface LockedWork {
@@ -58,6 +62,7 @@ public class Once {
     private static final long WAIT_MS = 30_000; // for the result of another holder
     private static final long RETRY_MS = 15_000; // for one request, which covers an election
     private static final long ATTEMPT_MS = 2_000; // for one node
+    private static final long LATE_CLAIM_MS = 3_000; // for a claim that a stalled leader still holds
     private static final long PROTECTED_TTL_SECONDS = 30 * 86_400; // after the record expires, the work could run again
 
     private final HttpClient http = HttpClient.newBuilder().followRedirects(HttpClient.Redirect.NORMAL).build();
@@ -67,6 +72,10 @@ public class Once {
     private final long leaseMs;
     private volatile int server; // the last one that has responded
 
+    /**
+     * If any caller in a scope reconciles, the lease of every caller in that scope must cover the lookup, the work and the search
+     * lag. So do not share such a scope with the recipes of the client libraries, whose leases are shorter.
+     */
     public Once(Duration lease) {
         leaseMs = lease.toMillis();
         if (leaseMs < 5 * ATTEMPT_MS) {
@@ -85,7 +94,7 @@ public class Once {
             if (lock.takeover()) { // an older leader has granted the lock, and a newer one has confirmed the repeated claim
                 throw new IllegalStateException("an earlier attempt may have done the work");
             }
-            return work.run(lock.attempt());
+            return renewAndRun(lock, work);
         });
     }
 
@@ -95,25 +104,27 @@ public class Once {
      */
     public JsonElement reconcile(String scope, String key, Duration searchLag, Callable<Optional<JsonElement>> lookUp, Work work)
             throws Exception {
-        if (!searchLag.isPositive()) {
-            throw new IllegalArgumentException("the search lag must be positive");
+        if (leaseMs <= searchLag.toMillis()) { // only the lease keeps the next caller from looking too early
+            throw new IllegalArgumentException("the lease must be longer than the search lag");
         }
         return claim(scope, key, Map.of("reconcile", true, "ttlSeconds", PROTECTED_TTL_SECONDS), lock -> {
-            if (lock.takeover()) {
-                // Read the clock first. A slow lookup can end after the search lag, with a result from before it.
-                boolean lagHasPassed = lock.earlierAttemptIsOlderThan(searchLag);
-                Optional<JsonElement> found = lookUp.call();
-                if (found.isPresent()) {
-                    return found.get();
-                }
-                if (!lagHasPassed) {
-                    throw new IllegalStateException("an earlier attempt may still succeed; try again later");
-                }
-            }
-            // The next holder counts the search lag from this renewal.
-            send("POST", "/v1/record/renew", with(lock.fields(), Map.of("newAttempt", true)));
-            return work.run(lock.attempt());
+            Optional<JsonElement> found = lock.takeover() ? findEarlierResult(lookUp) : Optional.empty();
+            return found.isPresent() ? found.get() : renewAndRun(lock, work);
         });
+    }
+
+    private static Optional<JsonElement> findEarlierResult(Callable<Optional<JsonElement>> lookUp) throws Exception {
+        try {
+            return lookUp.call();
+        } catch (SafeError e) { // only a refusal of the work itself may release the lock
+            throw new IllegalStateException("the lookup has failed", e);
+        }
+    }
+
+    /** Retries or a slow lookup may have used up the lease. The renewal restarts it, and fails if another caller has taken over. */
+    private JsonElement renewAndRun(Lock lock, Work work) throws Exception {
+        send("POST", "/v1/record/renew", lock.fields());
+        return work.run(lock.attempt());
     }
 
     private JsonElement claim(String scope, String key, Map<String, Object> protection, LockedWork work) throws Exception {
@@ -126,8 +137,8 @@ public class Once {
             try {
                 reply = send("POST", "/v1/record", claim);
             } catch (IOException failure) {
-                if (isProtected) { // the claim may have been granted, and would block the key although no work ran
-                    release(claimant, failure);
+                if (isProtected && !(failure instanceof Rejection)) {
+                    undoClaim(claimant, failure);
                 }
                 throw failure;
             }
@@ -135,10 +146,10 @@ public class Once {
                 return savedResult(reply.body().getAsJsonObject("record"));
             }
             if (reply.isTrue("locked")) {
-                var lock = new Lock(Map.of("scope", scope, "key", key, "token", reply.body().get("token").getAsString()), reply);
-                if (isProtected) {
-                    requireProtection(lock);
+                if (isProtected && !reply.isTrue("atMostOnce")) {
+                    throw new IllegalStateException("the cluster did not confirm atMostOnce; upgrade all nodes");
                 }
+                var lock = new Lock(Map.of("scope", scope, "key", key, "token", reply.body().get("token").getAsString()), reply);
                 return hold(lock, isProtected, work);
             }
             Thread.sleep(reply.body().get("retryAfterMs").getAsLong());
@@ -153,16 +164,11 @@ public class Once {
         return saved.get("body");
     }
 
-    /** A leader before 0.17.0 ignores atMostOnce and reconcile, and grants a lock that any caller can take over. */
-    private void requireProtection(Lock lock) throws InterruptedException {
-        if (lock.grant().isTrue("atMostOnce")) {
-            return;
-        }
-        var failure = new IllegalStateException("the cluster did not confirm atMostOnce; upgrade all nodes");
-        if (!lock.takeover()) {
-            release(lock.fields(), failure);
-        }
-        throw failure;
+    /** A lost grant would block the key although no work ran. A stalled leader may apply the claim after the first release. */
+    private void undoClaim(Map<String, Object> claimant, Exception reason) throws InterruptedException {
+        release(claimant, reason);
+        Thread.sleep(LATE_CLAIM_MS);
+        release(claimant, reason);
     }
 
     private JsonElement hold(Lock lock, boolean isProtected, LockedWork work) throws Exception {
@@ -181,8 +187,9 @@ public class Once {
                 }
             }
         } catch (ExecutionException failure) {
-            boolean mayRunAgain = !isProtected || failure.getCause() instanceof SafeError;
-            if (mayRunAgain && !lock.takeover()) { // a release would hide the earlier attempt from the next caller
+            // Releasing an unprotected takeover would hide the earlier attempt from the next caller.
+            boolean mayRelease = isProtected ? failure.getCause() instanceof SafeError : !lock.takeover();
+            if (mayRelease) {
                 release(lock.fields(), failure);
             }
             throw failure;
@@ -216,6 +223,7 @@ public class Once {
     /** Sends a request to one node after the other until the deadline. An owner or a token makes each request safe to repeat. */
     private Reply send(String method, String path, Object body, long deadline) throws IOException, InterruptedException {
         String failure = "the time is up";
+        boolean mayBeApplied = false;
         for (int next = server; now() < deadline; next = (next + 1) % servers.length) {
             long sentAt = now();
             var request = HttpRequest.newBuilder(URI.create(servers[next].strip().replaceAll("/+$", "") + path))
@@ -236,13 +244,15 @@ public class Once {
                 server = next;
                 return new Reply(JsonParser.parseString(response.body()).getAsJsonObject(), sentAt);
             }
+            mayBeApplied |= status / 100 != 4;
             boolean mayPass = status == 429 && !response.body().contains("\"usage_limit_exceeded\"");
             if (status / 100 == 4 && !mayPass) { // such as 409 lock_lost
                 break;
             }
             Thread.sleep(200);
         }
-        throw new IOException(method + " " + path + ": " + failure);
+        String message = method + " " + path + ": " + failure;
+        throw mayBeApplied ? new IOException(message) : new Rejection(message);
     }
 
     private static Map<String, Object> with(Map<String, Object> fields, Map<String, Object> more) {

@@ -8,12 +8,14 @@ final Path charges = Path.of("charges.txt");
 void main(String[] args) throws Exception {
     String order = args[0];
     var flags = List.of(args);
+    // The file shows a charge at once. A real provider needs a search lag, and so a lease, of many minutes.
+    var searchLag = Duration.ofSeconds(1);
     var once = new Once(Duration.ofSeconds(10));
     Once.Work work = _ -> charge(order, flags.contains("--crash"));
     if (flags.contains("--at-most-once")) {
         IO.println(once.atMostOnce("charge-order", order, work));
     } else {
-        IO.println(once.reconcile("charge-order", order, Duration.ofMinutes(15), () -> lookUp(order), work));
+        IO.println(once.reconcile("charge-order", order, searchLag, () -> lookUp(order), work));
     }
 }
 

@@ -1,19 +1,16 @@
 import com.google.gson.JsonElement;
 import com.google.gson.JsonPrimitive;
 
-/** Does with Once.java what pay.sh of the payments guide does. The search lag "unprotected" makes it call Once.run. */
+/** Does with Once.java what pay.sh does, and takes its arguments. The flag --unprotected makes it call Once.run. */
 void main(String[] args) throws Exception {
     String order = args[0];
-    var once = new Once(Duration.ofSeconds(60));
+    var once = new Once(Duration.ofSeconds(Long.parseLong(args[1])));
     Once.Work work = _ -> charge(order);
-    JsonElement payment;
-    if (args.length == 1) {
-        payment = once.atMostOnce("charge-order", order, work);
-    } else if (args[1].equals("unprotected")) {
-        payment = once.run("charge-order", order, work);
-    } else {
-        payment = once.reconcile("charge-order", order, Duration.ofSeconds(Long.parseLong(args[1])), () -> lookUp(order), work);
-    }
+    JsonElement payment = switch (args.length > 2 ? args[2] : "") {
+        case "--at-most-once" -> once.atMostOnce("charge-order", order, work);
+        case "--unprotected" -> once.run("charge-order", order, work);
+        default -> once.reconcile("charge-order", order, Duration.ofMinutes(50), () -> lookUp(order), work);
+    };
     IO.println(payment.getAsString());
 }
 
@@ -27,6 +24,9 @@ JsonElement charge(String order) throws Exception {
 
 Optional<JsonElement> lookUp(String order) throws Exception {
     String payment = output("./look-up", order);
+    if (payment.equals("refused")) {
+        throw new Once.SafeError("the provider refused the lookup");
+    }
     return payment.equals("none") ? Optional.empty() : Optional.of(new JsonPrimitive(payment));
 }
 
@@ -35,6 +35,9 @@ String output(String... command) throws Exception {
     String line = process.inputReader().readLine();
     if (process.waitFor() != 0) {
         throw new IOException(command[0] + " has failed");
+    }
+    if (line == null || line.isEmpty()) {
+        throw new IOException("the outcome is unknown");
     }
     return line;
 }
