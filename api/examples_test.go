@@ -65,7 +65,8 @@ func makeExamples(t *testing.T) (made []apidoc.Example) {
 	send(claimExample("storage_full", 507, "The disks are full", third))
 	s.ShortenLeaderWait()
 	n.Failure = slices.Repeat([]error{cluster.ErrOutcomeUnknown}, 100)
-	send(claimExample("outcome_unknown", 503, "The lock may have been granted", `{"scope":"orders","key":"order-3003","owner":"worker-7"}`))
+	send(claimExample("outcome_unknown", 503, "The lock may have been granted",
+		`{"scope":"orders","key":"order-3003","owner":"0b9e7c1a-5d42-4f6b-9a38-c27e41d0f853"}`))
 	n.Failure = nil
 
 	n.Apply(fsm.UpdateTenant{Tenant: 1, SetMonthlyClaims: true, MonthlyClaims: 1})
