@@ -45,10 +45,10 @@ func readerAtFollower(t *testing.T, c *testcluster.Cluster) *reader {
 
 // TestHTTPGuideAtFollower runs the guide's commands in one shell: the four steps, and then those of "Run work at most once".
 func TestHTTPGuideAtFollower(t *testing.T) {
-	testcluster.Need(t, "bash", "curl", "jq")
+	testcluster.Need(t, "bash", "curl", "jq", "openssl")
 	t.Parallel()
 	steps := mdtest.Read(t, httpGuide).Blocks("bash")
-	assert.Equal(t, "blocks of commands", len(steps), 8)
+	assert.Equal(t, "blocks of commands", len(steps), 7)
 	var commands, want string
 	for _, step := range steps {
 		commands += step.Code
