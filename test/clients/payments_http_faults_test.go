@@ -45,7 +45,7 @@ func TestJavaPaysEachOrderOnce(t *testing.T) {
 func TestReleasedShellPaysEachOrderOnce(t *testing.T) {
 	testcluster.Nightly(t)
 	testcluster.Need(t, "bash", "curl", "jq")
-	source, err := testcluster.Release("37c56f164efa2ec362b0dbb916f9f55b07d1b411").Source()
+	source, err := testcluster.ReleaseOf("0.17.0").Source()
 	if errors.Is(err, testcluster.ErrNoHistory) {
 		testcluster.Missing(t, "%v", err)
 	}

@@ -11,7 +11,7 @@ func settleRecords(s *site) {
 	s.sh(operator, record+`record PUT '"key":"order-2996","status":402,"body":{"status":"declined"}'
 		for n in 7 8 9; do record POST '"key":"order-299'$n'","owner":"web-1","lockMs":1000'; done`)
 	s.await("node1", "syllecta record list --tenant shop | grep -c order-299 | grep -x 3")
-	token := firstOf(s, `"token":"\w+"`, s.sh(operator, record+`record POST '"key":"order-2997","owner":"web-2"'`))
+	token := firstOf(s, `"token":"\w+"`, s.sh(operator, record+`record POST '"key":"order-2997","owner":"b41d77c3"'`))
 	s.sh(operator, record+`record PUT '"key":"order-2997","status":201,"body":{"status":"paid"},`+token+`'`)
 
 	p := openTask(s, "records.md")
