@@ -261,7 +261,7 @@ func randomFakeCase(r *rand.Rand) (steps []fakeStep) {
 			"atMostOnce":  {"", "", "true"},
 			"reconcile":   {"", "", "true"},
 		},
-		"renew":    {"token": {"-1", "-1", "-2"}, "lockMs": {"0", "7200000", "1000"}},
+		"renew":    {"token": {"-1", "-1", "-2"}, "lockMs": {"0", "7200000", "1000"}, "newAttempt": {"", "true"}},
 		"release":  {"token": {"", "", "-1", "-2"}, "owner": {"", `"a"`, `"b"`}},
 		"complete": {"token": {"", "-1", "-1", "-2"}, "body": {"", "[1, 2]"}, "ttlSeconds": {"", "1", "2400"}, "ifState": {"", "", `"absent"`, `"lapsed"`}},
 		"delete":   {"ifState": {"", `"locked"`, `"lapsed"`, `"completed"`}},
