@@ -49,6 +49,18 @@ const cases: Record<string, () => Promise<void>> = {
     }
   },
 
+  async "a blocked key waits for a person, for 30 days"() {
+    const { fake, pay } = shop({ atMostOnce: true })
+    await fake.crash("beforeSave", pay)
+    assert.equal((await fake.get("pay", 1)).waitsFor, undefined)
+    await assert.rejects(fake.delete("pay", 1), { code: "conflict" })
+    await fake.advance(30 * 86_400_000 - 1)
+    assert.equal((await fake.get("pay", 1)).waitsFor, "person")
+    await assert.rejects(pay(), { code: "outcome_unknown" })
+    await fake.advance(1)
+    assert.equal(await pay(), 2)
+  },
+
   async "a retry after an error reconciles if it waits for ambiguousLeaseMs"() {
     const { charges, pay } = shop({ reconciles: true, ambiguousLeaseMs: 5000 })
     await assert.rejects(pay(() => Promise.reject(new Error(`lost ${charges.push(1)}`))), /lost/)

@@ -84,6 +84,17 @@ class Fake(unittest.TestCase):
                         self.assertRaises(OutcomeUnknown, pay)
                     self.assertEqual(shop.charges, charges)
 
+    def test_a_blocked_key_waits_for_a_person_for_30_days(self) -> None:
+        shop = Shop(at_most_once=True)
+        with shop.fake.crash("before_save"):
+            shop.pay()
+        self.assertIsNone(shop.fake.get("pay", 1).waits_for)
+        shop.fake.advance(30 * 86400 - 1)
+        self.assertEqual(shop.fake.get("pay", 1).waits_for, "person")
+        self.assertRaises(OutcomeUnknown, shop.pay)
+        shop.fake.advance(1)
+        self.assertEqual(shop.pay(), 2)
+
     def test_a_retry_after_an_error_in_another_thread_reconciles_without_sleeping(self) -> None:
         shop = Shop(reconciles=True, wait=61)
         with ThreadPoolExecutor(1) as pool:
