@@ -52,7 +52,7 @@ const maxClaims = 8
 const (
 	flushTime = 15 * time.Second
 	// protectedFlushTime applies with --at-most-once or --reconcile. It is longer, because a later call does not simply take
-	// over such a lock when it lapses. If the lock is not freed, it can block the key until its TTL ends.
+	// over such a lock when it lapses. If the lock is not freed, it can block the key for --ttl, or else for 30 days.
 	protectedFlushTime = time.Minute
 	// signalledFlushTime applies once the call's context has ended.
 	signalledFlushTime = time.Second
