@@ -5,7 +5,7 @@ import unittest
 import uuid
 import warnings
 
-from syllecta import Syllecta
+from syllecta import Syllecta, SyllectaError
 
 PATIENCE = 90
 
@@ -25,11 +25,18 @@ class ClusterTest(unittest.IsolatedAsyncioTestCase):
         self.enterContext(warnings.catch_warnings())
         warnings.filterwarnings("ignore", ".*(share the scope|does not come back)")  # assertWarns still sees them
 
-    def record(self, key="k", method="GET"):
-        return self.client._transport.call(method, "/v1/record", {"scope": self.scope, "key": key})[0]
+    def record(self, key="k"):
+        return self.client._transport.call("GET", "/v1/record", {"scope": self.scope, "key": key})[0]
 
     def delete(self, key="k"):
-        self.record(key, "DELETE")
+        """Also deletes a live protected lock, which needs ifState."""
+        fields = {"scope": self.scope, "key": key}
+        try:
+            self.client._transport.call("DELETE", "/v1/record", fields)
+        except SyllectaError as error:
+            if error.code != "conflict":
+                raise
+            self.client._transport.call("DELETE", "/v1/record", {**fields, "ifState": "locked"})
 
     def assertState(self, state, key="k"):
         self.assertEqual(self.record(key)["state"], state)
