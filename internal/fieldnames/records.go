@@ -23,8 +23,7 @@ var (
 // declined was a field of a renewal up to release 0.17.0. Programs may still send it, so every request accepts and ignores it.
 const declined = "declined"
 
-// grant has the fields of the response that grants a lock, which a program may copy into its later requests. Only a node of
-// 0.17.0 returns earlierDeclined.
+// grant has the fields of the response that grants a lock, which a program may copy into its later requests.
 var grant = []string{
 	"cached", "locked", "token", "fence", "leaseMs", "takeover", "takeovers", "earlierAttemptAt", "soleOwner", "earlierDeclined",
 }
