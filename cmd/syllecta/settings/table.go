@@ -272,7 +272,7 @@ func (n *Node) table() []setting {
 			span("max-record-ttl-seconds", "seconds", api.DefaultMaxRecordTTL, time.Second, 1, maxTTLSeconds,
 				"maximum TTL that a request can set", &n.API.MaxRecordTTL))),
 		equal(timeOf(&n.API.DefaultTTL), span("default-ttl-seconds", "seconds", api.DefaultTTL, time.Second, 1, maxTTLSeconds,
-			"TTL of a record if the request does not specify one", &n.API.DefaultTTL)),
+			"TTL of a result or an unprotected lock if the request does not specify one", &n.API.DefaultTTL)),
 		equal(timeOf(&n.API.DefaultLease),
 			span("default-lock-ms", "milliseconds", api.DefaultLease, time.Millisecond, fsm.MinLeaseMs, fsm.MaxLeaseMs,
 				"lease duration of a lock if the request does not specify one", &n.API.DefaultLease)),

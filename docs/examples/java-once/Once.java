@@ -100,7 +100,8 @@ public class Once {
 
     /**
      * Like atMostOnce, but takes over a blocked key, and calls lookUp to find the earlier attempt's result. lookUp must throw if
-     * that attempt is still pending. searchLag is the longest time from the start of the work until lookUp is certain to see it.
+     * that attempt is still pending. searchLag must include the work's own timeout: it is the longest time from the start
+     * of the work until lookUp is certain to see it.
      */
     public JsonElement reconcile(String scope, String key, Duration searchLag, Callable<Optional<JsonElement>> lookUp, Work work)
             throws Exception {
