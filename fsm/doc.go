@@ -51,8 +51,8 @@
 // A command is written in the oldest version that holds its non-zero fields, and that determines its [RequiredLevel]. So older
 // nodes can apply a command until somebody uses its new field.
 //
-// The commands about a single record have handwritten encoders instead, because they must not allocate. Usage counters, the
-// store's rows and the digest have their own encodings, too.
+// The commands about a single record have handwritten encoders instead, because they must not allocate. Saved results, the
+// store's other rows, the digest, and the sections that name their versions in the table `sections` have their own encodings, too.
 //
 // # States of a record
 //

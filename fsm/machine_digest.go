@@ -43,7 +43,7 @@ func chainDigest(previous uint64, clockMs int64, frame []byte, r *Result) uint64
 	return xxhash.Sum64(b)
 }
 
-// digestEvent appends the fields that events have at feature level 1. It shares no code with appendEvent, which encodes
+// digestEvent appends the fields that events have at feature level 1. It shares no code with Event.fields, which encodes
 // events for snapshots, because that format may change and this one must not.
 func digestEvent(b []byte, e *Event) []byte {
 	b = binary.AppendUvarint(b, uint64(e.Tenant))
