@@ -147,7 +147,14 @@ const cases: Record<string, () => Promise<void>> = {
     await assert.rejects(pay("amex", true), { code: "fingerprint_mismatch", message: /fingerprint$/ })
     await assert.rejects(pay("amex"), { code: "fingerprint_mismatch", status: 422, stack: /add reconcileOthers/ })
     await fake.advance(60_000)
+    const crashed = await fake.get("pay", 1)
     await assert.rejects(pay("amex"), { code: "fingerprint_mismatch", status: 422, stack: /add reconcileOthers/ })
+
+    // A takeover would clear waitsFor, and with it the alert, although the customer is still rejected.
+    const found = await fake.get("pay", 1)
+    assert.equal(found.waitsFor, "person")
+    assert.ok(found.owner)
+    assert.equal(found.owner, crashed.owner)
   },
 
   async "a key that a parse error has blocked names the remedy"() {

@@ -129,7 +129,7 @@ class AnotherCard(Payments):
             self.lease_after(TimeoutError, **RECONCILE, **options)
             for _ in range(2):
                 self.assertRaises(FingerprintMismatch, self.pay, self.fail, "b", reconcile=self.fail, **options)
-                self.assertEqual(self.lease(), 1)
+                self.assertEqual(self.lease(), 0)  # the lock stays lapsed
             self.assertEqual(self.pay(lambda: "paid", "b", reconcile_others=True, **RECONCILE, **options), "paid")
 
     def test_after_a_decline_it_runs_only_if_that_error_is_listed(self) -> None:

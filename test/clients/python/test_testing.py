@@ -129,9 +129,16 @@ class Fake(unittest.TestCase):
         pay = fake.once("pay", key=lambda _: 1, fingerprint=str, wait=0, reconcile=lambda _: NOTHING_HAPPENED)(str.upper)
         with fake.crash("before_save"):
             pay("visa")
+        crashed = fake.get("pay", 1)
+        self.assertIsNotNone(crashed.owner)
         for _ in "locked", "lapsed":
             self.assertRaisesRegex(syllecta.FingerprintMismatch, "set reconcile_others", pay, "amex")
             fake.advance(60)
+
+        # A takeover would clear waits_for, and with it the alert, although the customer is still rejected.
+        found = fake.get("pay", 1)
+        self.assertEqual(found.waits_for, "person")
+        self.assertEqual(found.owner, crashed.owner)
 
     def test_a_blocked_key_names_the_remedy_even_to_a_plain_caller(self) -> None:
         shop = Shop(at_most_once=True)
