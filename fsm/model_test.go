@@ -330,8 +330,10 @@ func (o *model) waitsAfter(c Claim, fingerprint string) WaitsFor {
 	return "person"
 }
 
-func (r *modelRecord) waitsFor(id RecordID) WaitsFor {
+func (o *model) waitsFor(r *modelRecord, id RecordID) WaitsFor {
 	switch {
+	case o.level < 18:
+		return ""
 	case r.waits != "":
 		return r.waits
 	case !r.protected:
@@ -522,6 +524,6 @@ func (o *model) view(id RecordID) View {
 			Earlier: r.takenFrom}
 	default:
 		return View{State: StateLapsed, Fingerprint: r.fingerprint, Owner: r.owner, LeaseEndMs: r.leaseEnd, ExpiresAtMs: o.date(r.expires()),
-			ChangesAtMs: r.expires(), Fence: r.fence, Attempt: r.attempt, Earlier: r.takenFrom, WaitsFor: r.waitsFor(id)}
+			ChangesAtMs: r.expires(), Fence: r.fence, Attempt: r.attempt, Earlier: r.takenFrom, WaitsFor: o.waitsFor(r, id)}
 	}
 }

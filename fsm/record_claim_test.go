@@ -68,7 +68,7 @@ func TestClaimByAnotherAtLeaseEnd(t *testing.T) {
 func TestLockLapsesAndExpires(t *testing.T) {
 	t.Parallel()
 	end, gone := noon2026+leaseMs, noon2026+ttlMs
-	lapsed := View{State: StateLapsed, WaitsFor: WaitsForRetry, Owner: "a", Fence: 1<<40 + 1, LeaseEndMs: end, ExpiresAtMs: gone, ChangesAtMs: gone}
+	lapsed := View{State: StateLapsed, Owner: "a", Fence: 1<<40 + 1, LeaseEndMs: end, ExpiresAtMs: gone, ChangesAtMs: gone}
 	tests := []struct {
 		name        string
 		timestampMs int64
@@ -108,7 +108,6 @@ func TestLiveLeaseIsNotCutShortByTTL(t *testing.T) {
 	j.advance(end + minLapsedMs - 1)
 	wantView(t, "end of lease", j.m.View(c.ID), View{
 		State: StateLapsed, Owner: "a", Fence: 1<<40 + 1, LeaseEndMs: end, ExpiresAtMs: end + minLapsedMs, ChangesAtMs: end + minLapsedMs,
-		WaitsFor: WaitsForRetry,
 	})
 	j.advance(end + minLapsedMs)
 	wantView(t, "forgotten", j.m.View(c.ID), View{})

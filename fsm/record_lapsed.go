@@ -16,10 +16,13 @@ const (
 	WaitsForPerson WaitsFor = "person"
 )
 
-// waitsFor classifies a lapsed lock. Below Level18, a lock does not record whether its holder could reconcile. Such a lock
-// waits for a reconciler until it has refused a claim, unless it is the middleware's.
-func waitsFor(lapsed *store.Lock, key string) WaitsFor {
+// waitsFor classifies a lapsed lock. It returns "" below Level18, where nothing marks a blocked key, so that no value
+// suggests that all is well. A protected lock from that time has not recorded whether its holder could reconcile. Once the
+// level has risen, it waits for a reconciler until it has refused a claim, unless it is the middleware's.
+func (m *Machine) waitsFor(lapsed *store.Lock, key string) WaitsFor {
 	switch {
+	case !m.directory.HasLevel(Level18):
+		return ""
 	case lapsed.NeedsPerson:
 		return WaitsForPerson
 	case !lapsed.AtMostOnce:

@@ -24,7 +24,7 @@ func TestWhatALapsedLockWaitsFor(t *testing.T) {
 		name       string
 		key        string
 		claims     []caller // each after the lease of the one before
-		at17, at18 WaitsFor
+		at17, at18 WaitsFor // by the level of the claims, once the cluster is at level 18
 	}{
 		{"unprotected", "k", []caller{plain}, "retry", "retry"},
 		{"at most once", "k", []caller{once}, "reconcile", "person"},
@@ -41,7 +41,7 @@ func TestWhatALapsedLockWaitsFor(t *testing.T) {
 		{"a takeover after a block", "k", []caller{once, once, reconciler}, "reconcile", "reconcile"},
 	} {
 		for level, want := range map[RaiseFeatureLevel]WaitsFor{toLevel17: c.at17, toLevel18: c.at18} {
-			t.Run(fmt.Sprint(c.name, " at level ", level.Level), func(t *testing.T) {
+			t.Run(fmt.Sprint(c.name, ", claimed at level ", level.Level), func(t *testing.T) {
 				j := journalAt(t, level)
 				id := recordID(c.key)
 				for i, claimant := range c.claims {
@@ -49,6 +49,13 @@ func TestWhatALapsedLockWaitsFor(t *testing.T) {
 					claim.ID = id
 					j.apply(0, claim)
 					j.advance(j.m.ClockMs() + leaseMs)
+				}
+				if level == toLevel17 {
+					assert.Equal(t, "the view below level 18", j.m.View(id).WaitsFor, "")
+					listed, _, _ := j.m.ListLocks(LockQuery{Tenant: 1, WaitsFor: WaitsForPerson, Limit: 1}, 0)
+					assert.MustEqual(t, "the locks listed despite the filter", len(listed), 1)
+					assert.Equal(t, "the listing below level 18", listed[0].WaitsFor, "")
+					j.apply(0, toLevel18)
 				}
 				m := mustRestore(t, written(t, j.m.Snapshot()))
 				assert.Equal(t, "the view", m.View(id).WaitsFor, want)

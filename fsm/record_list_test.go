@@ -80,7 +80,7 @@ func TestListLocks(t *testing.T) {
 	j.apply(noon2026, SetWallOffset{OffsetMs: outageMs})
 	found, _ := listAll(j.m, LockQuery{Tenant: 1, Scope: "mails", State: StateLapsed, Limit: 1}, noon2026+leaseMs, nil)
 	want := HeldLock{Scope: "mails", Key: "short", Owner: "o:me", Fingerprint: "f", Fence: found[0].Fence, State: StateLapsed,
-		WaitsFor: WaitsForRetry, CreatedAtMs: noon2026, LeaseEndMs: noon2026 + outageMs + leaseMs, ExpiresAtMs: noon2026 + outageMs + ttlMs}
+		CreatedAtMs: noon2026, LeaseEndMs: noon2026 + outageMs + leaseMs, ExpiresAtMs: noon2026 + outageMs + ttlMs}
 	if found[0] != want || want.Fence == 0 {
 		t.Errorf("listed %+v, want %+v", found[0], want)
 	}
@@ -340,14 +340,14 @@ func TestLocksInTheOtherStateAreNotDecoded(t *testing.T) {
 	}
 }
 
-// TestCountLocksInParts has more locks than one call reads, and many more than the query's limit.
+// TestCountLocksInParts has more locks than one call reads, and many more than the query's limit. It is not parallel,
+// because it counts allocations.
 func TestCountLocksInParts(t *testing.T) {
-	t.Parallel()
 	const harmless = 10_000
 	j := newJournal(t)
 	j.apply(noon2026, RaiseFeatureLevel{Level: Level18, Version: "0.18.0"})
 	claimOf := func(key string, lease int64) Claim {
-		return Claim{ID: newID(1, "orders", key), Owner: "o:me", Token: tok(1), LeaseMs: lease, TTLMs: ttlMs}
+		return Claim{ID: newID(1, "orders", key), Owner: "o:me", Fingerprint: "visa", Token: tok(1), LeaseMs: lease, TTLMs: ttlMs}
 	}
 	blocked := claimOf("blocked", leaseMs)
 	blocked.AtMostOnce = true
@@ -364,4 +364,10 @@ func TestCountLocksInParts(t *testing.T) {
 	assert.Equal(t, "counts", counts, LockCounts{Locked: 1, Lapsed: harmless + 1, Blocked: 1})
 	assert.Equal(t, "returned locks", len(found), 0)
 	assert.Equal(t, "the count takes several calls", parts > 1, true)
+
+	count := func() { listAll(j.m, LockQuery{Tenant: 1, Limit: 1, Counts: &counts}, noon2026+leaseMs, nil) }
+	// The scan allocates each lock, and the comparison copies its key.
+	if n := testing.AllocsPerRun(1, count); n > 2.5*harmless {
+		t.Errorf("the count allocates %v times for %d locks, want no copies of their owners and fingerprints", n, harmless)
+	}
 }

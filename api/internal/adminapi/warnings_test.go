@@ -137,3 +137,15 @@ func TestBlockedKeysAreATenantsWarning(t *testing.T) {
 	other := apitest.Call(t, n.Server, "GET", "/v1/admin/tenants/other/warnings", "", apitest.AsAdmin)
 	assert.Lacks(t, "another tenant's warnings", other.Body.String(), "payouts")
 }
+
+func TestKeysBlockedDoesNotPassBelowLevel18(t *testing.T) {
+	t.Parallel()
+	n, key := fakenode.NewAtLevel(t, "n1", fsm.Level17)
+	s := apitest.NewServer(t, n, nil)
+	warnings := func() string {
+		return apitest.Call(t, s, "GET", "/v1/warnings", "", apitest.AsTenant(key)).Body.String()
+	}
+	assert.Lacks(t, "at level 17", warnings(), "keys_blocked")
+	n.Upgrade()
+	assert.Contains(t, "at level 18", warnings(), "keys_blocked")
+}

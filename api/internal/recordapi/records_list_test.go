@@ -10,6 +10,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/apitest"
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/types"
+	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
 )
 
@@ -122,5 +123,21 @@ func TestContradictoryListingsAreRejected(t *testing.T) {
 		w := list(query)
 		assert.Equal(t, query+": status", w.Code, 400)
 		assert.Contains(t, query, w.Body.String(), want)
+	}
+}
+
+// Below level 18, no lock waits for a person. So an empty list or a count of 0 would wrongly say that no key is blocked.
+func TestListingBelowLevel18IgnoresWaitsForAndCount(t *testing.T) {
+	t.Parallel()
+	n, key := fakenode.NewAtLevel(t, "n1", fsm.Level17)
+	s := apitest.NewServer(t, n, nil)
+	auth := apitest.AsTenant(key)
+	apitest.Call(t, s, "POST", "/v1/record", `{"scope":"s","key":"blocked","lockMs":1000,"atMostOnce":true}`, auth)
+	n.Advance(2 * time.Second)
+	for _, query := range []string{"waitsFor=person", "waitsFor=person&key=blocked", "count=true", "count=true&state=any"} {
+		body := apitest.Call(t, s, "GET", "/v1/records?"+query, "", auth).Body.String()
+		assert.Contains(t, query, body, `"key":"blocked"`)
+		assert.Lacks(t, query, body, "waitsFor")
+		assert.Lacks(t, query, body, "counts")
 	}
 }
