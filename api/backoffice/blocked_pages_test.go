@@ -24,8 +24,10 @@ type outage struct {
 	signIn func(secret string) *apitest.Browser
 }
 
-func newOutage(t *testing.T) *outage {
-	n, key := fakenode.New(t, "n1")
+func newOutage(t *testing.T) *outage { return newOutageAtLevel(t, fsm.FeatureLevel) }
+
+func newOutageAtLevel(t *testing.T, level uint32) *outage {
+	n, key := fakenode.NewAtLevel(t, "n1", level)
 	s := apitest.NewServer(t, n, nil)
 	s.Config.Now = func() time.Time { return time.UnixMilli(n.NowMs) }
 	signIn := func(secret string) *apitest.Browser { return apitest.SignedIn(t, s, secret) }
@@ -57,9 +59,10 @@ func TestOverviewLeadsToTheBlockedKeys(t *testing.T) {
 	wantText(o.b, apitest.DemoPage, "Overview 1 key is blocked.", "Records 1 blocked", "1 lock lapsed", "!Claim a key")
 	o.b.Want(o.b.Send("GET", apitest.DemoPage, nil), 200, `href="`+recordsList+`?state=blocked"`, `href="`+recordsList+`?state=lapsed"`)
 	for _, query := range []string{"", "?state=blocked"} {
-		wantText(o.b, recordsList+query, "1 key is blocked.", "Blocked 1 Lapsed 1", "order-blocked", "30 Dec 12:00", "!order-harmless")
+		wantText(o.b, recordsList+query, "1 key is blocked. 1 other lock lapsed", "Blocked 1 Lapsed 2",
+			"order-blocked", "30 Dec 12:00", "!order-harmless")
 	}
-	wantText(o.b, recordsList+"?state=lapsed", "order-harmless", "a retry", "!order-blocked")
+	wantText(o.b, recordsList+"?state=lapsed", "order-harmless", "a retry", "order-blocked", "a person")
 	o.b.Want(o.b.Send("GET", recordsList+"?state=any", nil), 200, "Blocked</span>", "Lapsed</span>")
 	o.b.Want(o.b.Send("GET", recordsList, nil), 200, `hx-get="`+recordsList+`?state=blocked"`, "records.md#release-many-locks-at-once")
 	wantText(o.b, recordsList, "!syllecta record release")
@@ -71,6 +74,29 @@ func TestOverviewLeadsToTheBlockedKeys(t *testing.T) {
 	admin := o.signIn(fakenode.AdminToken)
 	wantText(admin, "/backoffice/t/other", "!blocked")
 	wantText(admin, "/backoffice/t/other/records", "Blocked 0", "!blocked", "!order-")
+}
+
+func TestPinnedClusterGivesNoAllClear(t *testing.T) {
+	t.Parallel()
+	o := newOutageAtLevel(t, fsm.Level17)
+	o.claim("payouts", "order-blocked", fsm.Claim{AtMostOnce: true})
+	o.letLeasesExpire()
+
+	wantText(o.b, recordsList+"?state=blocked", "feature level 18", "!No keys are blocked", "!Blocked 0")
+	wantText(o.b, recordsList, "order-blocked", "Check whether the work happened", "!Blocked 0")
+	wantText(o.b, apitest.DemoPage+"/record?scope=payouts&key=order-blocked", "the key is blocked until", "!waits for")
+}
+
+func TestListsWithoutLocksCountNone(t *testing.T) {
+	t.Parallel()
+	o := newOutage(t)
+	o.claim("payouts", "order-blocked", fsm.Claim{AtMostOnce: true})
+	o.letLeasesExpire()
+
+	for _, query := range []string{"?state=completed", "?state=scopes", "?status=402", "?state=any&status=402", "?state=blocked&status=402"} {
+		wantText(o.b, recordsList+query, "Blocked Lapsed In progress", "!is blocked", "!could not be counted")
+	}
+	wantText(o.b, recordsList+"?state=any", "1 key is blocked.", "Blocked 1 Lapsed 1")
 }
 
 func TestFilteredTabKeepsItsButtonsAndCount(t *testing.T) {
@@ -86,10 +112,11 @@ func TestFilteredTabKeepsItsButtonsAndCount(t *testing.T) {
 	o.b.Want(o.b.Send("GET", recordsList, nil), 200, `name="state" value="blocked"`)
 	for _, filter := range []string{"scope=payouts", "scope=payouts&since=2026-01-01T00:00"} {
 		query := "?state=blocked&" + filter
-		wantText(o.b, recordsList+query, "150 matching keys are blocked.", "Blocked 150 Lapsed 1 In progress 0", "Allow retry")
+		wantText(o.b, recordsList+query, "150 matching keys are blocked.", "Blocked 150 Lapsed 151 In progress 0", "Allow retry")
 		assert.Equal(t, "keys of "+query, len(keysOnAllPages(o.b, "/records", query)), 150)
 	}
-	wantText(o.b, recordsList+"?state=blocked&prefix=order-r", "Blocked 1 Lapsed 0")
+	wantText(o.b, recordsList+"?state=blocked&prefix=order-r", "Blocked 1 Lapsed 1")
+	assert.Equal(t, "keys under Lapsed", len(keysOnAllPages(o.b, "/records", "?state=lapsed&scope=payouts")), 151)
 	wantText(o.b, recordsList+"?state=blocked&since=2026-02-01T00:00&until=2026-01-01T00:00", "since must be earlier than until")
 }
 
@@ -138,7 +165,7 @@ func TestAllowRetryEndsInTheList(t *testing.T) {
 		question := o.b.Send("GET", html.UnescapeString(link[1]), nil)
 		list := o.b.Send("POST", recordsList, apitest.HiddenFields(question)).Header().Get("Location")
 		assert.MustEqual(t, "page after "+start, list, recordsList+"?releasedKey=a%26b&releasedScope=payouts"+wantList)
-		wantText(o.b, list, "Lock released.", "payouts / a&b", "Blocked 0", "!Not found")
+		wantText(o.b, list, "Lock released.", "payouts / a&b", "Blocked 0", "!Not found", "!The next claim")
 		wantText(o.signIn(fakenode.AdminToken), "/backoffice/audit", "Released the lapsed lock of record", "!Deleted record")
 	}
 }

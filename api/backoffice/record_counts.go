@@ -10,7 +10,7 @@ import (
 	"github.com/syllecta/syllecta/internal/words"
 )
 
-// lockCounts has the number of locks in each tab of the records page. Unlike the API's count, `lapsed` omits the blocked keys.
+// lockCounts has the number of locks in each tab of the records page. As in the API, `lapsed` includes the blocked keys.
 type lockCounts struct {
 	blocked, lapsed, locked int64
 	// known is false if the API has counted nothing. partial is set if it has counted only a part of the locks.
@@ -20,9 +20,8 @@ type lockCounts struct {
 // countLocks counts the locks that match a query's filters, in all states. One request covers about 200,000 locks.
 func (v *visit) countLocks(ctx context.Context, q types.LockQuery) (counts lockCounts, err error) {
 	q.State = "any"
-	q.Status = "" // a lock has no status
 	q.Count = true
-	q.Limit = 1 // a leader of 0.17.0 ignores Count, and lists the records
+	q.Limit = 1 // below feature level 18, the leader ignores Count, and lists the records
 	start := time.Now()
 	for round := range maxRounds {
 		page, err := v.api.Locks(ctx, q)
@@ -34,7 +33,7 @@ func (v *visit) countLocks(ctx context.Context, q types.LockQuery) (counts lockC
 		}
 		counts.known = true
 		counts.blocked += page.Counts.Blocked
-		counts.lapsed += page.Counts.Lapsed - page.Counts.Blocked
+		counts.lapsed += page.Counts.Lapsed
 		counts.locked += page.Counts.Locked
 		q.Cursor = page.Cursor
 		if q.Cursor == "" || time.Since(start) > filterTimeLimit {
@@ -68,11 +67,13 @@ func (c lockCounts) say(filtered bool) string {
 	}
 
 	var sentences []string
+	other := ""
 	if c.blocked > 0 {
+		other = "other "
 		sentences = append(sentences, atLeast+count(c.blocked, matching+"key is", matching+"keys are")+" blocked.")
 	}
-	if c.lapsed > 0 {
-		sentences = append(sentences, atLeast+count(c.lapsed, matching+"lock", matching+"locks")+" lapsed without a result.")
+	if n := c.lapsed - c.blocked; n > 0 {
+		sentences = append(sentences, atLeast+count(n, other+matching+"lock", other+matching+"locks")+" lapsed without a result.")
 	}
 	switch {
 	case len(sentences) > 0:

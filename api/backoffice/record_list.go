@@ -36,14 +36,8 @@ const (
 	completedMark = "completed."
 )
 
-// recordQuery selects the records of a list.
-type recordQuery struct {
-	types.LockQuery
-	// omitsBlocked leaves out the locks that wait for a person, which have a tab of their own.
-	omitsBlocked bool
-}
-
-// errWaitsForIgnored means that a leader of 0.17.0 has responded with all lapsed locks, instead of those that were asked for.
+// errWaitsForIgnored means that the leader has responded with all lapsed locks, instead of those that were asked for. A leader
+// of 0.17.0 does that, and so does any leader below feature level 18.
 var errWaitsForIgnored = errors.New("the leader ignores the filter waitsFor")
 
 // recordList is one page of a list of records.
@@ -59,7 +53,7 @@ type recordList struct {
 }
 
 // listRecords returns a page of the records that a query selects: the locks, newest first, and then the completed records.
-func (v *visit) listRecords(ctx context.Context, q recordQuery) (recordList, error) {
+func (v *visit) listRecords(ctx context.Context, q types.LockQuery) (recordList, error) {
 	if q.State == "completed" || q.Status != "" { // a lock has no status
 		return v.readRecords(ctx, q)
 	}
@@ -88,12 +82,12 @@ func (v *visit) listRecords(ctx context.Context, q recordQuery) (recordList, err
 }
 
 // readRecords follows the API's cursors until it has q.Limit records.
-func (v *visit) readRecords(ctx context.Context, q recordQuery) (list recordList, err error) {
+func (v *visit) readRecords(ctx context.Context, q types.LockQuery) (list recordList, err error) {
 	wanted := q.Limit
 	q.Limit = min(wanted, maxAPIPage)
 	start := time.Now()
 	for round := range maxRounds {
-		page, err := v.api.Locks(ctx, q.LockQuery)
+		page, err := v.api.Locks(ctx, q)
 		if round > 0 && client.CodeOf(err) == "rate_limited" {
 			break
 		}
@@ -107,10 +101,8 @@ func (v *visit) readRecords(ctx context.Context, q recordQuery) (list recordList
 			if q.WaitsFor != "" && lock.WaitsFor == "" {
 				return recordList{}, errWaitsForIgnored
 			}
-			if !q.omitsBlocked || lock.WaitsFor != waitsForPerson {
-				list.locks = append(list.locks, lock)
-			}
 		}
+		list.locks = append(list.locks, page.Records...)
 		list.completed = append(list.completed, page.Completed...)
 		q.Cursor = page.Cursor
 
@@ -124,14 +116,14 @@ func (v *visit) readRecords(ctx context.Context, q recordQuery) (list recordList
 	return list, nil
 }
 
-func (v *visit) readUnsorted(ctx context.Context, q recordQuery) (recordList, error) {
+func (v *visit) readUnsorted(ctx context.Context, q types.LockQuery) (recordList, error) {
 	list, err := v.readRecords(ctx, q)
 	list.unsorted = true
 	return list, err
 }
 
 // readAllLocks returns the locks that a query selects, newest first. `complete` is false if it could not read them all.
-func (v *visit) readAllLocks(ctx context.Context, q recordQuery) (all recordList, complete bool, err error) {
+func (v *visit) readAllLocks(ctx context.Context, q types.LockQuery) (all recordList, complete bool, err error) {
 	states := []string{q.State}
 	if q.State == "any" {
 		states = []string{"locked", "lapsed"} // a lock that lapses between the two reads is found twice, instead of being missed
@@ -178,7 +170,7 @@ func (l *recordList) keepPage(cursor string, limit int) error {
 }
 
 // addCompleted adds a page of completed records to the end of a list. cursor is the API's.
-func (v *visit) addCompleted(ctx context.Context, list recordList, q recordQuery, cursor string) (recordList, error) {
+func (v *visit) addCompleted(ctx context.Context, list recordList, q types.LockQuery, cursor string) (recordList, error) {
 	q.State = "completed"
 	q.Cursor = cursor
 	found, err := v.readRecords(ctx, q)

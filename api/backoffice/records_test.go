@@ -34,9 +34,9 @@ func TestLockCountsInWords(t *testing.T) {
 		{lockCounts{known: true}, false, "No lapsed locks.", "0"},
 		{lockCounts{known: true}, true, "No matching lapsed locks.", "0"},
 		{lockCounts{known: true, lapsed: 1}, false, "1 lock lapsed without a result.", "0"},
-		{lockCounts{known: true, blocked: 1}, true, "1 matching key is blocked.", "1"},
-		{lockCounts{known: true, blocked: 1200, lapsed: 31}, false, "1,200 keys are blocked. 31 locks lapsed without a result.", "1,200"},
-		{lockCounts{known: true, partial: true, blocked: 2}, false, "At least 2 keys are blocked.", "2+"},
+		{lockCounts{known: true, blocked: 1, lapsed: 1}, true, "1 matching key is blocked.", "1"},
+		{lockCounts{known: true, blocked: 1200, lapsed: 1231}, false, "1,200 keys are blocked. 31 other locks lapsed without a result.", "1,200"},
+		{lockCounts{known: true, partial: true, blocked: 2, lapsed: 2}, false, "At least 2 keys are blocked.", "2+"},
 		{lockCounts{known: true, partial: true}, false, "No lapsed locks found so far.", "0+"},
 		{lockCounts{}, false, "The locks could not be counted.", ""},
 	} {
@@ -67,7 +67,7 @@ func TestOlderLeaderShowsNoBlockedKeys(t *testing.T) {
 	blocked := open("?state=blocked")
 	assert.Equal(t, "rows under Blocked", len(blocked.Rows), 0)
 	assert.Equal(t, "count of Blocked", blocked.Tabs[0].Count, "")
-	assert.Contains(t, "fault", blocked.Fault, "older release")
+	assert.Contains(t, "fault", blocked.Fault, "0.18.0")
 
 	lapsed := open("")
 	assert.MustEqual(t, "rows under Lapsed", len(lapsed.Rows), 1)

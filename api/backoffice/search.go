@@ -179,7 +179,7 @@ func (p *searchPage) addRecords(ctx context.Context, v *visit, only, cursor stri
 		way.query.Scope = p.Scope
 		way.query.State = "any"
 		way.query.Limit = listedMatches
-		list, err := v.listRecords(ctx, recordQuery{LockQuery: way.query})
+		list, err := v.listRecords(ctx, way.query)
 		if err != nil {
 			return err
 		}
