@@ -18,7 +18,7 @@ var waitsForChoices = []string{waitsForPerson, "reconcile", "expiry", "retry"}
 
 // waitsForNotes explains each value of waitsFor.
 var waitsForNotes = map[string]string{
-	waitsForPerson: "blocked until you complete or delete the record, or it expires",
+	waitsForPerson: "blocked until you complete or delete the record, a caller reconciles, or it expires",
 	"reconcile":    "only a claim with reconcile can take the lock over",
 	"expiry":       "the middleware or the proxy rejects this key until the record expires",
 	"retry":        "a retry without atMostOnce can take the lock over",
@@ -48,8 +48,8 @@ func checkWaitsFor(cmd *cobra.Command, query *types.LockQuery) error {
 func checkWaitsForApplied(query types.LockQuery, locks []types.Lock) error {
 	lacksValue := func(l types.Lock) bool { return l.WaitsFor == "" }
 	if query.WaitsFor != "" && slices.ContainsFunc(locks, lacksValue) {
-		return errors.New("the leader runs an older release, which ignores --waits-for; " +
-			"upgrade all nodes to 0.18.0 or later, or list all lapsed locks without this flag")
+		return errors.New("the cluster ignores --waits-for, which needs release 0.18.0 on all nodes and feature level 18; " +
+			"list all lapsed locks without this flag")
 	}
 	return nil
 }

@@ -24,8 +24,8 @@ func TestBlockedKeys(t *testing.T) {
 
 		steps      = " blocked; for the next steps, run: syllecta manual tasks/records.md"
 		onlyLapsed = "--waits-for lists only lapsed locks; remove --state and --status"
-		ignored    = "the leader runs an older release, which ignores --waits-for; " +
-			"upgrade all nodes to 0.18.0 or later, or list all lapsed locks without this flag"
+		ignored    = "the cluster ignores --waits-for, which needs release 0.18.0 on all nodes and feature level 18; " +
+			"list all lapsed locks without this flag"
 	)
 	responses := map[string]string{
 		first:  `{"records":[` + blocked + `],"cursor":"a"}`,
@@ -41,7 +41,7 @@ func TestBlockedKeys(t *testing.T) {
 		{"list --state any", []string{all}, "SCOPE  KEY  STATE   LOCKED OR SAVED  OWNER  FENCE  NOTE\n" +
 			"s      a    lapsed                                 blocked\ns      c    lapsed\n", "", cli.ExitOK},
 		{"show s a", []string{show}, "FIELD      VALUE\nstate      lapsed\n" +
-			"waits for  person (blocked until you complete or delete the record, or it expires)\n", "", cli.ExitOK},
+			"waits for  person (blocked until you complete or delete the record, a caller reconciles, or it expires)\n", "", cli.ExitOK},
 		{"list --waits-for person --scope old", []string{older}, "", ignored, cli.ExitFailure},
 		{"list --waits-for person --scope old --json", []string{older}, "", ignored, cli.ExitFailure},
 		{"list --waits-for=", nil, "", `--waits-for: invalid value ""; it must be person, reconcile, expiry or retry`, cli.ExitUsage},
