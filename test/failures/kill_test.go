@@ -48,6 +48,7 @@ func TestKill(t *testing.T) {
 	}
 	f.awaitAcks(acksBetween)
 	f.awaitBatches()
+	f.awaitTakeovers()
 	stop()
 	f.verify()
 	f.reportOutages("a leader was killed")

@@ -54,9 +54,10 @@ func (w *worker) runBatches(ctx context.Context) {
 // holderSteps returns one of the things that holders do.
 func (w *worker) holderSteps(key, token string) []step {
 	save, lockMs := w.saveStep(key, token), int64(1_200)
+	newAttempt := w.rng.IntN(2) == 0
 	renew := step{
-		history.Operation{Verb: history.Renew, Key: key, Token: token, Lease: lockMs * int64(time.Millisecond)},
-		harness.BatchOperation{Renew: &harness.LockRequest{Scope: killScope, Key: key, Token: token, LockMs: &lockMs}},
+		history.Operation{Verb: history.Renew, Key: key, Token: token, Lease: lockMs * int64(time.Millisecond), NewAttempt: newAttempt},
+		harness.BatchOperation{Renew: &harness.LockRequest{Scope: killScope, Key: key, Token: token, LockMs: &lockMs, NewAttempt: newAttempt}},
 	}
 	release := step{
 		history.Operation{Verb: history.Release, Key: key, Token: token},
@@ -72,13 +73,9 @@ func (w *worker) holderSteps(key, token string) []step {
 
 func (w *worker) claimStep(key string) step {
 	request := w.newClaim(key)
-	return step{
-		history.Operation{
-			Verb: history.Claim, Key: key, Owner: request.Owner, Lease: *request.LockMs * int64(time.Millisecond),
-			AtMostOnce: request.AtMostOnce, Reconcile: request.Reconcile,
-		},
-		harness.BatchOperation{Claim: &request},
-	}
+	asks := history.Operation{Verb: history.Claim, Key: key}
+	describeClaim(&asks, request)
+	return step{asks, harness.BatchOperation{Claim: &request}}
 }
 
 func (w *worker) saveStep(key, token string) step {

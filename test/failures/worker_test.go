@@ -20,6 +20,8 @@ const (
 	opsPerKey  = 30
 	// maxReclaims is how often a worker repeats a claim whose answer was lost.
 	maxReclaims = 4
+
+	day = 24 * time.Hour
 )
 
 // keyPool hands out keys, so that workers meet on them.
@@ -52,6 +54,14 @@ func (p *keyPool) take(i int) string {
 	return p.keys[i]
 }
 
+// share replaces the key in a slot, so that all workers use the given key.
+func (p *keyPool) share(i int, key string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.keys[i] = key
+	p.uses[i] = 0
+}
+
 // worker is one client of the load. It uses any node, follows redirects, and notes what it asked for and was told.
 type worker struct {
 	id       int
@@ -67,6 +77,11 @@ type worker struct {
 	silentCalls int
 	// old is a token of the past, of some key.
 	old struct{ key, token string }
+	// abandoned is the protected lock that the worker will take over; see takeOverOrAbandon.
+	abandoned struct {
+		key      string
+		lapsesAt time.Time
+	}
 }
 
 func newWorker(id int, f *trial, pool *keyPool) *worker {
@@ -87,6 +102,7 @@ func (w *worker) run(ctx context.Context) {
 		return
 	}
 	for ctx.Err() == nil {
+		w.takeOverOrAbandon()
 		key := w.pool.take(w.rng.IntN(activeKeys))
 		switch n := w.rng.IntN(20); {
 		case n < 10:
@@ -100,7 +116,7 @@ func (w *worker) run(ctx context.Context) {
 		case n < 19 && w.old.key != "":
 			w.put(w.old.key, w.old.token)
 		case w.old.key != "":
-			w.renewOrRelease(history.Release, w.old.key, w.old.token)
+			w.release(w.old.key, w.old.token)
 		}
 		w.pause(*harness.PauseFlag)
 	}
@@ -138,10 +154,10 @@ func (w *worker) work(key string) {
 	case n < 12:
 		w.put(key, "")
 	case n < 14:
-		w.renewOrRelease(history.Renew, key, token)
+		w.renew(key, token, w.rng.IntN(2) == 0)
 		w.put(key, token)
 	case n < 17:
-		w.renewOrRelease(history.Release, key, token)
+		w.release(key, token)
 	}
 	// The others leave the lock to whoever comes when the lease is over.
 }
@@ -151,11 +167,7 @@ func (w *worker) claim(key string) (token string) {
 	request := w.newClaim(key)
 	request.WaitMs = []int{0, 0, 300, 2_000}[w.rng.IntN(4)]
 	for range maxReclaims {
-		o := w.begin(history.Claim, key)
-		o.Owner, o.Lease, o.Waits = request.Owner, *request.LockMs*int64(time.Millisecond), request.WaitMs > 0
-		o.AtMostOnce, o.Reconcile = request.AtMostOnce, request.Reconcile
-		a := w.any().Claim(request)
-		w.finish(o, a.Answer, func() { seeClaimed(o, a) })
+		o := w.sendClaim(request)
 		if o.Result != history.Unknown || w.rng.IntN(4) == 0 {
 			token = o.GotToken
 			break
@@ -166,6 +178,26 @@ func (w *worker) claim(key string) (token string) {
 		return ""
 	}
 	return token
+}
+
+// sendClaim sends a claim once.
+func (w *worker) sendClaim(request harness.ClaimRequest) *history.Operation {
+	o := w.begin(history.Claim, request.Key)
+	describeClaim(o, request)
+	a := w.any().Claim(request)
+	w.finish(o, a.Answer, func() { seeClaimed(o, a) })
+	return o
+}
+
+// describeClaim notes what a claim asks for.
+func describeClaim(o *history.Operation, request harness.ClaimRequest) {
+	o.Owner = request.Owner
+	o.Lease = *request.LockMs * int64(time.Millisecond)
+	o.Waits = request.WaitMs > 0
+	o.AtMostOnce = request.AtMostOnce
+	o.Reconcile = request.Reconcile
+	o.Fingerprint = request.Fingerprint
+	o.TTLDays = int(time.Duration(request.TTLSeconds) * time.Second / day)
 }
 
 // withdraw undoes the owner's claim, whatever came of it.
@@ -183,6 +215,8 @@ func (w *worker) newClaim(key string) harness.ClaimRequest {
 	return harness.ClaimRequest{
 		Scope: killScope, Key: key, Owner: fmt.Sprintf("%d-%d", w.id, w.owners), LockMs: &lockMs,
 		AtMostOnce: w.rng.IntN(4) == 0, Reconcile: w.rng.IntN(4) == 0,
+		Fingerprint: []string{"", "", "f", "g"}[w.rng.IntN(4)],
+		TTLSeconds:  []int{0, 0, int(2 * day.Seconds())}[w.rng.IntN(3)],
 	}
 }
 
@@ -212,15 +246,19 @@ func (w *worker) put(key, token string) {
 	w.finish(o, a, func() { o.Result = history.Done })
 }
 
-func (w *worker) get(key string) {
+func (w *worker) get(key string) history.Result {
 	o := w.begin(history.Get, key)
 	v := w.any().Get(killScope, key)
 	w.finish(o, v.Answer, func() { seeView(o, v) })
+	return o.Result
 }
 
 // seeView notes what a read saw.
 func seeView(o *history.Operation, v harness.View) {
 	o.GotBody = string(v.Record.Body)
+	if !v.ExpiresAt.IsZero() {
+		o.GotDays = int(time.Until(v.ExpiresAt).Round(day) / day)
+	}
 	switch {
 	case v.Outcome != harness.OK:
 		o.Result = history.Unknown
@@ -237,22 +275,30 @@ func seeView(o *history.Operation, v harness.View) {
 
 func (w *worker) delete(key string) {
 	o := w.begin(history.Delete, key)
-	a := w.any().Delete(killScope, key)
+	o.IfLocked = w.rng.IntN(4) == 0
+	var a harness.Deleted
+	if o.IfLocked {
+		a = w.any().DeleteIf(killScope, key, "locked")
+	} else {
+		a = w.any().Delete(killScope, key)
+	}
 	w.finish(o, a.Answer, func() { o.Result, o.Existed = history.Done, a.Existed })
 }
 
-func (w *worker) renewOrRelease(v history.Verb, key, token string) {
-	o := w.begin(v, key)
+func (w *worker) renew(key, token string, newAttempt bool) {
+	lockMs := int64(1_200)
+	o := w.begin(history.Renew, key)
 	o.Token = token
-	request := harness.LockRequest{Scope: killScope, Key: key, Token: token}
-	var a harness.Answer
-	if v == history.Renew {
-		lockMs := int64(1_200)
-		request.LockMs, o.Lease = &lockMs, lockMs*int64(time.Millisecond)
-		a = w.any().Renew(request)
-	} else {
-		a = w.any().Release(request)
-	}
+	o.Lease = lockMs * int64(time.Millisecond)
+	o.NewAttempt = newAttempt
+	a := w.any().Renew(harness.LockRequest{Scope: killScope, Key: key, Token: token, LockMs: &lockMs, NewAttempt: newAttempt})
+	w.finish(o, a, func() { o.Result = history.Done })
+}
+
+func (w *worker) release(key, token string) {
+	o := w.begin(history.Release, key)
+	o.Token = token
+	a := w.any().Release(harness.LockRequest{Scope: killScope, Key: key, Token: token})
 	w.finish(o, a, func() { o.Result = history.Done })
 }
 
@@ -282,6 +328,10 @@ func (w *worker) note(o *history.Operation, a harness.Answer, done func()) (serv
 		o.Result = history.LockLost
 	case a.Code == "key_blocked":
 		o.Result = history.Blocked
+	case a.Code == "fingerprint_mismatch":
+		o.Result = history.Mismatch
+	case a.Code == "conflict":
+		o.Result = history.Conflict
 	case a.Code == "already_completed":
 		o.Result = history.Completed
 	case a.Outcome == harness.Refused:

@@ -271,10 +271,11 @@ func (c *Client) Put(r PutRequest) Answer { return c.Call(http.MethodPut, "/v1/r
 
 // View is the answer to a GET.
 type View struct {
-	Answer `json:"-"`
-	Cached bool   `json:"cached"`
-	State  string `json:"state"`
-	Record Record `json:"record"`
+	Answer    `json:"-"`
+	Cached    bool      `json:"cached"`
+	State     string    `json:"state"`
+	Record    Record    `json:"record"`
+	ExpiresAt time.Time `json:"expiresAt"`
 }
 
 func recordPath(scope, key string) string {
@@ -301,19 +302,27 @@ type Deleted struct {
 	Existed bool `json:"existed"`
 }
 
-func (c *Client) Delete(scope, key string) Deleted {
-	out := Deleted{Answer: c.Call(http.MethodDelete, recordPath(scope, key), nil)}
+func (c *Client) Delete(scope, key string) Deleted { return c.delete(recordPath(scope, key)) }
+
+// DeleteIf deletes a record only if it is in the given state.
+func (c *Client) DeleteIf(scope, key, state string) Deleted {
+	return c.delete(recordPath(scope, key) + "&ifState=" + state)
+}
+
+func (c *Client) delete(path string) Deleted {
+	out := Deleted{Answer: c.Call(http.MethodDelete, path, nil)}
 	out.Answer = Decode(out.Answer, &out)
 	return out
 }
 
 // LockRequest is the body of POST /v1/record/renew and /v1/record/release.
 type LockRequest struct {
-	Scope  string `json:"scope"`
-	Key    string `json:"key"`
-	Token  string `json:"token,omitempty"`
-	Owner  string `json:"owner,omitempty"`
-	LockMs *int64 `json:"lockMs,omitempty"`
+	Scope      string `json:"scope"`
+	Key        string `json:"key"`
+	Token      string `json:"token,omitempty"`
+	Owner      string `json:"owner,omitempty"`
+	LockMs     *int64 `json:"lockMs,omitempty"`
+	NewAttempt bool   `json:"newAttempt,omitempty"`
 }
 
 func (c *Client) Renew(r LockRequest) Answer {

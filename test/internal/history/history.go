@@ -42,10 +42,7 @@ const RepeatedInBatch = "repeated in a batch"
 func (h *History) Add(o *Operation) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.byKey == nil {
-		h.byKey = make(map[string][]*Operation)
-		h.counts = make(map[string]int)
-	}
+	h.init()
 	h.counts[o.kind()+" "+resultNames[o.Result]]++
 	if o.Repeated && o.Result != Unknown && o.Result != Refused {
 		h.counts[RepeatedInBatch]++
@@ -57,6 +54,22 @@ func (h *History) Add(o *Operation) {
 	if o.Verb != Get && o.Result != Unknown && o.Result != Refused {
 		h.acks = append(h.acks, time.Duration(o.End))
 	}
+}
+
+// init makes the zero History usable. The caller holds mu.
+func (h *History) init() {
+	if h.byKey == nil {
+		h.byKey = make(map[string][]*Operation)
+		h.counts = make(map[string]int)
+	}
+}
+
+// Count adds one to a count in [History.Summary]. It is for a case that takes several operations to recognize.
+func (h *History) Count(name string) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.init()
+	h.counts[name]++
 }
 
 // Acknowledge records the acknowledgement of a write that is not an operation of this history, because the test checks it

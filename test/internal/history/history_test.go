@@ -16,7 +16,7 @@ type modelCase struct {
 // TestModel checks the checker.
 func TestModel(t *testing.T) {
 	t.Parallel()
-	for _, tc := range slices.Concat(modelCases(), listenerCases(), blockedCases()) {
+	for _, tc := range slices.Concat(modelCases(), listenerCases(), blockedCases(), endingCases(), ttlCases()) {
 		h := &History{}
 		for i := range tc.history {
 			h.Add(&tc.history[i])

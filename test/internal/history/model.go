@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"time"
@@ -38,11 +39,14 @@ const (
 	Locked                   // get
 	Lapsed                   // get
 	Blocked                  // claim
+	Mismatch                 // claim: the record has another fingerprint
+	Conflict                 // delete
 	Refused                  // any verb: not done, for a reason that has nothing to do with the record
 )
 
 var resultNames = [...]string{
-	"?", "granted", "in progress", "done", "lock lost", "completed", "absent", "locked", "lapsed", "blocked", "refused",
+	"?", "granted", "in progress", "done", "lock lost", "completed", "absent", "locked", "lapsed", "blocked",
+	"mismatch", "conflict", "refused",
 }
 
 // Operation is one request about one key in a recorded history, together with its response. Instants are nanoseconds since
@@ -55,7 +59,11 @@ type Operation struct {
 	Lease int64  // claim, renew: nanoseconds
 	Waits bool   // claim
 
-	AtMostOnce, Reconcile bool // claim
+	AtMostOnce, Reconcile bool   // claim
+	Fingerprint           string // claim (optional)
+	TTLDays               int    // claim (optional)
+	NewAttempt            bool   // renew
+	IfLocked              bool   // delete: it has ifState=locked
 
 	ViaListener bool // it went to the Redis-compatible endpoint; see listenerSteps
 	Batched     bool // it was one operation of a batch
@@ -67,6 +75,7 @@ type Operation struct {
 	GotToken string
 	Fence    uint64
 	GotBody  string
+	GotDays  int // get: the time until the record expires, rounded to days; 0 if the client did not look
 	Existed  bool
 	Client   int
 	Key      string
@@ -80,13 +89,16 @@ func (o *Operation) kind() string {
 	if o.Batched {
 		return "batched " + o.Verb.String()
 	}
+	if o.Verb == Delete && o.IfLocked {
+		return "delete if locked"
+	}
 	return o.Verb.String()
 }
 
 func (o *Operation) String() string {
 	s := fmt.Sprintf("%s %s", o.kind(), o.Key)
 	for _, part := range []struct{ name, value string }{
-		{"owner", o.Owner}, {"token", o.Token}, {"body", o.Body},
+		{"owner", o.Owner}, {"token", o.Token}, {"body", o.Body}, {"fingerprint", o.Fingerprint},
 	} {
 		if part.value != "" {
 			s += fmt.Sprintf(" %s=%s", part.name, part.value)
@@ -98,6 +110,12 @@ func (o *Operation) String() string {
 	if o.Reconcile {
 		s += " reconcile"
 	}
+	if o.TTLDays != 0 {
+		s += fmt.Sprintf(" ttl=%dd", o.TTLDays)
+	}
+	if o.NewAttempt {
+		s += " newAttempt"
+	}
 	s += " → " + resultNames[o.Result]
 	switch {
 	case o.GotToken != "":
@@ -107,19 +125,34 @@ func (o *Operation) String() string {
 	case o.Verb == Delete:
 		s += fmt.Sprintf(" existed=%t", o.Existed)
 	}
+	if o.GotDays != 0 {
+		s += fmt.Sprintf(" expires in %dd", o.GotDays)
+	}
 	if o.Note != "" {
 		s += " (" + o.Note + ")"
 	}
 	return s
 }
 
-// keyState is the model's state of one key. It follows the documented behaviour of a record, and ignores the implementation.
+// How long a record is kept if its claim has no TTL. No history lasts long enough for a record to expire.
+const (
+	defaultDays       = 1
+	protectedLockDays = 30
+)
+
+// keyState is the model's state of one key. It follows the documented behaviour of a record at the highest feature level, and
+// ignores the implementation.
 type keyState struct {
-	locked    bool
-	completed bool
-	owner     string // set if locked is true
-	protected bool   // the holder has sent AtMostOnce or Reconcile
-	shared    bool   // another owner has held the lock before
+	locked      bool
+	completed   bool
+	owner       string // set if locked is true
+	protected   bool   // the holder has sent AtMostOnce or Reconcile
+	shared      bool   // another owner has held the lock before
+	takenOver   bool   // the lock has replaced a lapsed one, even one of the same owner
+	newAttempt  bool   // the holder has sent NewAttempt
+	lapsed      bool   // a release has ended the lease, so the lock is known to have lapsed
+	fingerprint string
+	ttlDays     int // of the claim that got the lock; 0 if it had none
 	// token and fence are "" and 0 for a lock that was granted to a claim that was never answered.
 	token string
 	fence uint64
@@ -148,6 +181,17 @@ func (s *keyState) lapse() int64 { return s.leaseFrom + s.lease }
 
 // mayHaveLapsed reports whether the lease can have expired by the end of o.
 func (s *keyState) mayHaveLapsed(o *Operation) bool { return o.End >= s.lapse() }
+
+// mayBeLive reports whether the key can have a lock whose lease has not expired.
+func (s *keyState) mayBeLive() bool { return s.locked && !s.lapsed }
+
+// keptDays returns the TTL of the lock or of the result.
+func (s *keyState) keptDays() int {
+	if s.protected {
+		return cmp.Or(s.ttlDays, protectedLockDays)
+	}
+	return cmp.Or(s.ttlDays, defaultDays)
+}
 
 // steps returns every state that can follow s if the operation o takes effect in s and gets its recorded result. It returns
 // an empty list if that result is impossible in s.
@@ -204,25 +248,39 @@ func (s *keyState) mayBeFree(o *Operation) bool {
 // blocks reports whether the lock refuses the claim o once it has lapsed.
 func (s *keyState) blocks(o *Operation) bool { return (s.protected || o.AtMostOnce) && !o.Reconcile }
 
+// mismatches reports whether the claim o is for another request than the lock or the result.
+func (s *keyState) mismatches(o *Operation) bool {
+	return s.fingerprint != "" && o.Fingerprint != "" && s.fingerprint != o.Fingerprint
+}
+
 // grantTo returns the state after the claim o has got a new lock.
 func (s *keyState) grantTo(o *Operation) keyState {
 	grant := keyState{locked: true, owner: o.Owner, token: o.GotToken, fence: o.Fence, leaseFrom: o.Call, lease: o.Lease}
 	grant.protected = o.AtMostOnce || o.Reconcile
+	grant.fingerprint = cmp.Or(o.Fingerprint, s.fingerprint)
+	grant.ttlDays = o.TTLDays
 	if s.locked {
 		grant.since = s.lapse()
+		grant.takenOver = true
 		grant.shared = s.shared || s.owner != o.Owner
 	}
 	return grant
 }
 
 func claimSteps(s keyState, o *Operation) []keyState {
+	if s.mismatches(o) {
+		if o.Result == Mismatch || o.Result == Unknown {
+			return stays(s)
+		}
+		return cannot
+	}
 	switch o.Result {
 	case Unknown:
 		return unknownClaimSteps(s, o)
 	case Granted:
 		return grantedClaimSteps(s, o)
 	case InProgress:
-		if s.locked && s.owner != o.Owner {
+		if s.mayBeLive() && s.owner != o.Owner {
 			return stays(s)
 		}
 	case Blocked:
@@ -256,7 +314,7 @@ func unknownClaimSteps(s keyState, o *Operation) []keyState {
 func grantedClaimSteps(s keyState, o *Operation) []keyState {
 	var next []keyState
 
-	sameOwner := s.locked && s.owner == o.Owner
+	sameOwner := s.mayBeLive() && s.owner == o.Owner
 	sameLock := s.token == o.GotToken && s.fence == o.Fence
 	if sameOwner && (s.token == "" || sameLock) {
 		reentered := s
@@ -272,24 +330,29 @@ func grantedClaimSteps(s keyState, o *Operation) []keyState {
 	}
 	return next
 }
+
 func putSteps(s keyState, o *Operation) []keyState {
 	lost := o.Token != "" && !s.completed && (!s.locked || s.token != o.Token)
 	different := s.completed && s.body != o.Body
+	saved := keyState{completed: true, body: o.Body, fingerprint: s.fingerprint, ttlDays: s.ttlDays}
 	switch {
 	case o.Result == Unknown && (lost || different):
 		return stays(s)
 	case o.Result == Unknown:
-		return []keyState{s, {completed: true, body: o.Body}}
+		return []keyState{s, saved}
 	case o.Result == LockLost && lost, o.Result == Completed && different:
 		return stays(s)
 	case o.Result == Done && !lost && !different:
-		return stays(keyState{completed: true, body: o.Body})
+		return stays(saved)
 	default:
 		return cannot
 	}
 }
 
 func getSteps(s keyState, o *Operation) []keyState {
+	if o.GotDays != 0 && o.GotDays != s.keptDays() {
+		return cannot
+	}
 	fits := false
 	switch o.Result {
 	case Completed:
@@ -297,7 +360,7 @@ func getSteps(s keyState, o *Operation) []keyState {
 	case Absent:
 		fits = !s.completed && !s.locked
 	case Locked:
-		fits = s.locked
+		fits = s.mayBeLive()
 	case Lapsed:
 		fits = s.locked && s.mayHaveLapsed(o)
 	}
@@ -308,14 +371,39 @@ func getSteps(s keyState, o *Operation) []keyState {
 }
 
 func deleteSteps(s keyState, o *Operation) []keyState {
+	deleted := s.deletedBy(o)
 	switch {
 	case o.Result == Unknown:
-		return []keyState{s, {}}
-	case o.Existed == (s.locked || s.completed):
-		return stays(keyState{})
+		return append(stays(s), deleted...)
+	case o.Result == Conflict && s.mayRefuseDeletion(o):
+		return stays(s)
+	case o.Result == Done && o.Existed == (s.locked || s.completed):
+		return deleted
 	default:
 		return cannot
 	}
+}
+
+// deletedBy returns the state after the deletion o has succeeded, if it can. Only a deletion with IfLocked removes a live
+// protected lock (L8).
+func (s *keyState) deletedBy(o *Operation) []keyState {
+	switch {
+	case o.IfLocked && !s.mayBeLive():
+		return cannot
+	case o.IfLocked || !s.protected:
+		return stays(keyState{})
+	case s.mayHaveLapsed(o):
+		return stays(keyState{since: s.lapse()})
+	default:
+		return cannot
+	}
+}
+
+func (s *keyState) mayRefuseDeletion(o *Operation) bool {
+	if o.IfLocked {
+		return !s.locked || s.mayHaveLapsed(o)
+	}
+	return s.protected && s.mayBeLive()
 }
 
 func renewSteps(s keyState, o *Operation) []keyState {
@@ -323,6 +411,8 @@ func renewSteps(s keyState, o *Operation) []keyState {
 	renewed := s
 	renewed.leaseFrom = o.Call
 	renewed.lease = o.Lease
+	renewed.lapsed = false
+	renewed.newAttempt = s.newAttempt || o.NewAttempt
 	switch {
 	case o.Result == Unknown && held:
 		return []keyState{s, renewed}
@@ -340,16 +430,38 @@ func releaseSteps(s keyState, o *Operation) []keyState {
 	lost := s.locked && !held
 	switch {
 	case o.Result == Unknown && held:
-		return []keyState{s, {}}
+		return []keyState{s, s.releasedBy(o)}
 	case o.Result == Unknown, o.Result == LockLost && lost:
 		return stays(s)
 	case o.Result == Done && held:
-		return stays(keyState{})
+		return stays(s.releasedBy(o))
 	case o.Result == Done && !lost:
 		return stays(s)
 	default:
 		return cannot
 	}
+}
+
+// releasedBy returns the state after the holder's release o. A protected lock that was taken over lapses without its
+// fingerprint, unless its holder has begun a new attempt (L8).
+func (s *keyState) releasedBy(o *Operation) keyState {
+	if !s.protected || !s.takenOver || s.newAttempt {
+		return keyState{}
+	}
+	next := s.cutShortBy(o)
+	next.lapsed = true
+	next.fingerprint = ""
+	return next
+}
+
+// cutShortBy returns the state in which the operation o has ended the lease.
+func (s *keyState) cutShortBy(o *Operation) keyState {
+	next := *s
+	if o.Call < s.lapse() {
+		next.leaseFrom = o.Call
+		next.lease = 0
+	}
+	return next
 }
 
 // withdrawSteps frees a lock that only this owner has held. A lock that was taken over from another owner lapses instead.
@@ -359,9 +471,8 @@ func withdrawSteps(s keyState, o *Operation) []keyState {
 	switch {
 	case held && !s.shared:
 		next = keyState{}
-	case held && o.Call < s.lapse():
-		next.leaseFrom = o.Call
-		next.lease = 0
+	case held:
+		next = s.cutShortBy(o)
 	}
 	switch o.Result {
 	case Unknown:

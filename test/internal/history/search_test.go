@@ -167,6 +167,11 @@ func randomOperation(random *rand.Rand, viaListener bool) *Operation {
 		Waits:       random.IntN(3) == 0,
 		ViaListener: viaListener,
 	}
+	if !viaListener {
+		o.Reconcile = random.IntN(2) == 0
+		o.NewAttempt = random.IntN(3) == 0
+		o.IfLocked = random.IntN(4) == 0
+	}
 	if o.Verb == Put && random.IntN(3) == 0 {
 		o.Token = ""
 	}
@@ -181,7 +186,7 @@ func setRandomResult(random *rand.Rand, o *Operation) {
 		Claim:   {Granted, InProgress, Completed},
 		Put:     {Done, LockLost, Completed},
 		Get:     {Completed, Absent, Locked, Lapsed},
-		Delete:  {Done},
+		Delete:  {Done, Conflict},
 		Renew:   {Done, LockLost},
 		Release: {Done, LockLost},
 	}[o.Verb]
