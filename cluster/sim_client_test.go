@@ -57,7 +57,9 @@ func (o *simOp) question() string {
 	case fsm.Complete:
 		return fmt.Sprintf("complete %s with %s for %d ms", simShort(c.Token), c.Body, c.TTLMs)
 	case fsm.Renew:
-		return fmt.Sprintf("renew %s for %d ms", simShort(c.Token), c.LeaseMs)
+		return fmt.Sprintf("renew %s for %d ms, new attempt %v", simShort(c.Token), c.LeaseMs, c.NewAttempt)
+	case fsm.Delete:
+		return fmt.Sprintf("delete with IfState %v", c.IfState)
 	case fsm.Release:
 		return fmt.Sprintf("release %s", simShort(c.Token))
 	}
@@ -229,6 +231,8 @@ func (k *simClient) act(key string) {
 		k.claim(h.id.Key, h.owner)
 	case p < 78 && len(k.held) > 0:
 		k.takeHeld() // forgotten
+	case p == 99:
+		k.takeOver(k.random.IntN(3) == 0)
 	default:
 		k.read(key)
 	}
@@ -252,15 +256,53 @@ func (k *simClient) claim(key, owner string) {
 	}
 	fingerprint := []string{"", "", "f", "g"}[k.random.IntN(4)]
 	atMostOnce, reconcile := k.random.IntN(5) == 0, k.random.IntN(5) == 0
+	hasTTL := k.random.IntN(3) == 0
 	o := k.try(func() fsm.Command {
 		c := simClaim(key, owner, lease)
 		c.Fingerprint, c.AtMostOnce, c.Reconcile = fingerprint, atMostOnce, reconcile
-		return c
+		if hasTTL {
+			return c
+		}
+		return c.OutlastResult(30 * simDayMs)
 	}, wait)
 	if o.err == nil && o.result.Outcome == fsm.Granted {
 		k.held = append(k.held, simHeld{o.id, owner, o.result.Token})
 	}
 }
+
+// takeOver abandons a protected lock, takes it over, releases it, and lets another request claim the key (L8). It uses a key of
+// its own, because a shared key is deleted or completed long before its lease expires.
+func (k *simClient) takeOver(newAttempt bool) {
+	key := fmt.Sprint("abandoned ", simUnique.Add(1))
+	reconcile := func(fingerprint string, lease time.Duration) *simOp {
+		owner := fmt.Sprintf("client %d.%d", k.number, simUnique.Add(1))
+		return k.try(func() fsm.Command {
+			c := simClaim(key, owner, lease)
+			c.Fingerprint = fingerprint
+			c.Reconcile = true
+			return c
+		}, 0)
+	}
+
+	reconcile("f", time.Second)
+	time.Sleep(time.Second + simPause)
+	lock := reconcile("f", 5*time.Second)
+	if lock.err != nil || lock.result.Outcome != fsm.Granted {
+		return
+	}
+	k.delete(key)
+	if newAttempt {
+		k.try(func() fsm.Command {
+			return fsm.Renew{ID: lock.id, Token: lock.result.Token, LeaseMs: simUniqueLeaseMs(), NewAttempt: true}
+		}, 0)
+	}
+	k.try(func() fsm.Command { return fsm.Release{ID: lock.id, Token: lock.result.Token} }, 0)
+	k.read(key)
+	reconcile("g", time.Second)
+}
+
+// simUniqueLeaseMs returns a lease by which a renewal is recognised in the log.
+func simUniqueLeaseMs() int64 { return 1_000 + int64(simUnique.Add(1)%8_000) }
 
 // withdraw undoes the owner's claim, whatever came of it.
 func (k *simClient) withdraw(key, owner string) {
@@ -276,12 +318,13 @@ func (k *simClient) finish(h simHeld) {
 		if k.random.IntN(2) == 0 {
 			complete.TTLMs = 2_000 + k.random.Int64N(4_000)
 		}
+		complete.InheritTTL = k.random.IntN(4) == 0
 		k.try(func() fsm.Command { complete.Body = simBody(); return complete }, 0)
 	case p < 70:
 		k.try(func() fsm.Command { return fsm.Release{ID: h.id, Token: h.token} }, 0)
 	default:
 		o := k.try(func() fsm.Command {
-			return fsm.Renew{ID: h.id, Token: h.token, LeaseMs: 1_000 + int64(simUnique.Add(1)%8_000)}
+			return fsm.Renew{ID: h.id, Token: h.token, LeaseMs: simUniqueLeaseMs(), NewAttempt: k.random.IntN(2) == 0}
 		}, 0)
 		if o.err == nil && o.result.Outcome == fsm.Renewed {
 			k.held = append(k.held, h)
@@ -291,7 +334,11 @@ func (k *simClient) finish(h simHeld) {
 
 // delete is patient: an unknown outcome of a delete cannot be recognised in the log.
 func (k *simClient) delete(key string) {
-	k.history.add(k.attempt(20*time.Second, fsm.Delete{ID: simRecordID(key)}, 0))
+	cmd := fsm.Delete{ID: simRecordID(key)}
+	if k.random.IntN(5) == 0 {
+		cmd.IfState = fsm.StateLocked
+	}
+	k.history.add(k.attempt(20*time.Second, cmd, 0))
 }
 
 func (k *simClient) read(key string) {

@@ -46,7 +46,7 @@ func TestSimRandomFaults(t *testing.T) {
 			history := &simHistory{}
 			var journal *simJournal
 			synctest.Test(t, func(t *testing.T) { journal = runRandomFaults(t, seed, history) })
-			journal.check(t)
+			t.Logf("sim: %+v", journal.check(t))
 			history.check(t, journal)
 		})
 	}

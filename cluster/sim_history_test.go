@@ -275,8 +275,11 @@ type simState struct {
 	until int64 // nanoseconds: not before this does the lock lapse or the record expire
 
 	fingerprint string
-	protected   bool // the holder has sent AtMostOnce or Reconcile
-	shared      bool // another owner has held the lock before
+	protected   bool  // the holder has sent AtMostOnce or Reconcile
+	shared      bool  // another owner has held the lock before
+	takenOver   bool  // the lock has replaced a lapsed one, even one of the same owner
+	newAttempt  bool  // the holder has sent NewAttempt
+	resultTTLMs int64 // what a result with InheritTTL gets from the lock; 0 is nothing
 }
 
 // simStates is a record now and in the latest backup.
@@ -326,6 +329,7 @@ func (s simState) step(o *simOp) (next simState, ok bool) {
 		holds := s.state == fsm.StateLocked && s.token == cmd.Token
 		if holds {
 			s.until = o.call.Add(time.Duration(cmd.LeaseMs) * time.Millisecond).UnixNano()
+			s.newAttempt = s.newAttempt || cmd.NewAttempt
 		}
 		return s, holds == (o.result.Outcome == fsm.Renewed)
 	case fsm.Release:
@@ -333,7 +337,7 @@ func (s simState) step(o *simOp) (next simState, ok bool) {
 	case fsm.Withdraw:
 		return s.withdraw(cmd, o)
 	case fsm.Delete:
-		return simState{}, o.result.Existed == (s.state != fsm.StateAbsent)
+		return s.delete(cmd, o)
 	}
 	return s, false
 }
@@ -375,6 +379,7 @@ func (s simState) claim(cmd fsm.Claim, o *simOp) (simState, bool) {
 			state: fsm.StateLocked, owner: cmd.Owner, token: cmd.Token, until: until,
 			fingerprint: cmp.Or(cmd.Fingerprint, s.fingerprint),
 			protected:   protects, shared: s.state == fsm.StateLocked && (s.shared || s.owner != cmd.Owner),
+			takenOver: s.state == fsm.StateLocked, resultTTLMs: simInheritedTTLMs(cmd),
 		}, free && r.AtMostOnce == protects
 	case fsm.InProgress:
 		return s, s.state == fsm.StateLocked && s.owner != cmd.Owner
@@ -386,9 +391,10 @@ func (s simState) claim(cmd fsm.Claim, o *simOp) (simState, bool) {
 
 func (s simState) complete(cmd fsm.Complete, o *simOp) (simState, bool) {
 	holds := s.state == fsm.StateLocked && s.token == cmd.Token
+	ttlMs := simResultTTLMs(cmd, s.resultTTLMs)
 	stored := simState{
 		state: fsm.StateCompleted, body: string(cmd.Body),
-		until: o.call.Add(time.Duration(cmd.TTLMs) * time.Millisecond).UnixNano(), fingerprint: s.fingerprint,
+		until: o.call.Add(time.Duration(ttlMs) * time.Millisecond).UnixNano(), fingerprint: s.fingerprint,
 	}
 	switch o.result.Outcome {
 	case fsm.Stored:
@@ -409,10 +415,32 @@ func (s simState) release(cmd fsm.Release, o *simOp) (simState, bool) {
 	switch {
 	case o.result.Outcome == fsm.LockLost:
 		return s, s.state == fsm.StateLocked && !holds
-	case o.result.Existed:
-		return simState{}, holds
-	default:
+	case !o.result.Existed:
 		return s, s.state != fsm.StateLocked
+	case s.protected && s.takenOver && !s.newAttempt: // L8
+		s.until = min(s.until, o.call.UnixNano())
+		s.fingerprint = ""
+		return s, holds
+	default:
+		return simState{}, holds
+	}
+}
+
+// delete knows the deletions without a condition, and those of a live lock. Only the latter end a live protected lock (L8).
+func (s simState) delete(cmd fsm.Delete, o *simOp) (simState, bool) {
+	ifLocked := cmd.IfState == fsm.StateLocked
+	locked := s.state == fsm.StateLocked
+	switch refused := o.result.Outcome == fsm.Conflict; {
+	case refused && ifLocked:
+		return s, !locked || s.over(o)
+	case refused:
+		return s, s.protected
+	case ifLocked:
+		return simState{}, locked && o.result.Existed
+	case s.protected && !s.over(o):
+		return s, false
+	default:
+		return simState{}, o.result.Existed == (s.state != fsm.StateAbsent)
 	}
 }
 

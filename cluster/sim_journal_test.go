@@ -176,14 +176,34 @@ func (j *simJournal) replay(t *testing.T) (index, digest uint64) {
 
 // simLock is who holds a key, as the journal tells it.
 type simLock struct {
-	owner      string
-	atMostOnce bool
-	shared     bool // another owner has held it before
-	token      fsm.Token
-	leaseEndMs int64
+	owner       string
+	atMostOnce  bool
+	shared      bool // another owner has held it before
+	takenOver   bool // it has replaced a lapsed lock, even one of the same owner
+	newAttempt  bool // the holder has sent NewAttempt
+	fingerprint string
+	resultTTLMs int64 // what a result with InheritTTL gets from the lock; 0 is nothing
+	token       fsm.Token
+	leaseEndMs  int64
 	// protected is until when in true time nobody else may be granted the lock: the lease from when its holder asked.
 	protected time.Time
 	lease     time.Duration
+}
+
+// simInheritedTTLMs returns the TTL that the lock of a claim passes on to its result, or 0 if it passes on none.
+func simInheritedTTLMs(c fsm.Claim) int64 {
+	if c.LockOnlyTTL || c.TTLMs == fsm.LeaseOnlyTTLMs {
+		return 0
+	}
+	return c.TTLMs
+}
+
+// simResultTTLMs returns how long a result is kept, given the TTL that its lock passes on.
+func simResultTTLMs(c fsm.Complete, inheritedMs int64) int64 {
+	if c.InheritTTL && inheritedMs != 0 {
+		return inheritedMs
+	}
+	return c.TTLMs
 }
 
 // simRecord is a completed record, as the journal tells it.
@@ -194,7 +214,11 @@ type simRecord struct {
 	life        time.Duration
 }
 
-// simLedger goes through the journal once and checks what must hold at every index.
+// simEndings counts the cases of rule L8 in a journal.
+type simEndings struct{ lapsedTakeovers, freedTakeovers, refusedDeletions int }
+
+// simLedger goes through the journal once and checks what must hold at every index. It applies the rules of the highest
+// feature level, so a simulation at a lower level must not release or delete protected locks.
 type simLedger struct {
 	t       *testing.T
 	journal *simJournal
@@ -203,10 +227,11 @@ type simLedger struct {
 	clockMs int64
 	fence   uint64
 	entry   *simEntry
+	endings simEndings
 }
 
 // check goes through the journal and reports every breach of an invariant.
-func (j *simJournal) check(t *testing.T) {
+func (j *simJournal) check(t *testing.T) simEndings {
 	t.Helper()
 	for _, b := range j.broken {
 		t.Error(b)
@@ -230,6 +255,7 @@ func (j *simJournal) check(t *testing.T) {
 			}
 		}
 	}
+	return l.endings
 }
 
 // copyState takes over what a backup holds.
@@ -265,8 +291,7 @@ func (l *simLedger) command(cmd fsm.Command, r fsm.Result) {
 	case fsm.Withdraw:
 		l.withdraw(c, r)
 	case fsm.Delete:
-		delete(l.locks, c.ID)
-		delete(l.records, c.ID)
+		l.delete(c, r)
 	}
 }
 
@@ -284,6 +309,8 @@ func (l *simLedger) claim(c fsm.Claim, r fsm.Result) {
 	l.t.Helper()
 	lock := l.locks[c.ID]
 	switch rec, completed := l.record(c.ID); {
+	case r.Outcome == fsm.FingerprintMismatch && lock != nil && lock.fingerprint != r.Fingerprint:
+		l.errorf("%v: a claim met the fingerprint %q at the lock %+v", c.ID, r.Fingerprint, lock)
 	case r.Outcome == fsm.FingerprintMismatch:
 		if c.Fingerprint == "" || c.Fingerprint == r.Fingerprint {
 			l.errorf("%v: fingerprint %q does not go with %q", c.ID, c.Fingerprint, r.Fingerprint)
@@ -320,6 +347,11 @@ func (l *simLedger) grant(c fsm.Claim, r fsm.Result, held *simLock) {
 	if held != nil && (held.atMostOnce || c.AtMostOnce) && !c.Reconcile {
 		l.errorf("%v: the protected lock %x is taken over by %x, which does not reconcile", c.ID, held.token, r.Token)
 	}
+	if wasTakeover := r.Attempt > 1; held != nil && held.atMostOnce && !wasTakeover {
+		l.errorf("%v: %x is told nothing of the protected lock %x", c.ID, r.Token, held.token)
+	} else if held == nil && wasTakeover {
+		l.errorf("%v: %x takes over a lock that is gone", c.ID, r.Token)
+	}
 	if held != nil {
 		if early := held.protected.Sub(l.entry.at); early > 0 {
 			l.errorf("%v: %x is taken over %v before its lease of %v is over", c.ID, held.token, early, held.lease)
@@ -337,7 +369,8 @@ func (l *simLedger) grant(c fsm.Claim, r fsm.Result, held *simLock) {
 	l.fence = r.Fence
 	l.locks[c.ID] = &simLock{
 		owner: c.Owner, token: r.Token, leaseEndMs: r.LeaseEndMs, atMostOnce: r.AtMostOnce,
-		shared: held != nil && (held.shared || held.owner != c.Owner),
+		shared:    held != nil && (held.shared || held.owner != c.Owner),
+		takenOver: held != nil, fingerprint: r.Fingerprint, resultTTLMs: simInheritedTTLMs(c),
 	}
 	l.protect(l.locks[c.ID], c, r)
 }
@@ -374,8 +407,12 @@ func (l *simLedger) complete(c fsm.Complete, r fsm.Result) {
 		l.errorf("%v: a complete that nothing opposes had outcome %d", c.ID, r.Outcome)
 	default:
 		delete(l.locks, c.ID)
-		life := time.Duration(c.TTLMs) * time.Millisecond
-		l.records[c.ID] = simRecord{c.Body, l.clockMs + c.TTLMs, l.journal.calls[identify(c)].Add(life), life}
+		ttlMs := c.TTLMs
+		if lock != nil {
+			ttlMs = simResultTTLMs(c, lock.resultTTLMs)
+		}
+		life := time.Duration(ttlMs) * time.Millisecond
+		l.records[c.ID] = simRecord{c.Body, l.clockMs + ttlMs, l.journal.calls[identify(c)].Add(life), life}
 	}
 }
 
@@ -387,6 +424,7 @@ func (l *simLedger) renew(c fsm.Renew, r fsm.Result) {
 		return
 	}
 	if r.Outcome == fsm.Renewed {
+		lock.newAttempt = lock.newAttempt || c.NewAttempt
 		lock.leaseEndMs = r.LeaseEndMs
 		lock.lease = time.Duration(c.LeaseMs) * time.Millisecond
 		lock.protected = l.journal.calls[identify(c)].Add(lock.lease)
@@ -401,8 +439,7 @@ func (l *simLedger) withdraw(c fsm.Withdraw, r fsm.Result) {
 	case holds != r.Existed:
 		l.errorf("%v: the withdrawal of %q found a lock: %v; it is held by %+v", c.ID, c.Owner, r.Existed, lock)
 	case holds && lock.shared:
-		lock.leaseEndMs = min(lock.leaseEndMs, l.clockMs)
-		lock.protected = time.Time{}
+		l.lapse(lock)
 	case holds:
 		delete(l.locks, c.ID)
 	}
@@ -415,8 +452,62 @@ func (l *simLedger) release(c fsm.Release, r fsm.Result) {
 	case r.Outcome == fsm.OK && r.Existed && (lock == nil || lock.token != c.Token):
 		l.errorf("%v: %x is released, held by %+v", c.ID, c.Token, lock)
 	case r.Outcome == fsm.OK && r.Existed:
-		delete(l.locks, c.ID)
+		l.endLock(c.ID, lock)
 	case r.Outcome == fsm.LockLost && (lock == nil || lock.token == c.Token):
 		l.errorf("%v: %x is lost to its releaser, held by %+v", c.ID, c.Token, lock)
+	}
+}
+
+// endLock applies the holder's release. A protected lock that was taken over lapses without its fingerprint, unless its holder
+// has begun a new attempt (L8).
+func (l *simLedger) endLock(id fsm.RecordID, lock *simLock) {
+	switch {
+	case !lock.atMostOnce || !lock.takenOver:
+		delete(l.locks, id)
+	case lock.newAttempt:
+		delete(l.locks, id)
+		l.endings.freedTakeovers++
+	default:
+		l.lapse(lock)
+		lock.fingerprint = ""
+		l.endings.lapsedTakeovers++
+	}
+}
+
+func (l *simLedger) lapse(lock *simLock) {
+	lock.leaseEndMs = min(lock.leaseEndMs, l.clockMs)
+	lock.protected = time.Time{}
+}
+
+// delete checks that a live protected lock is deleted only with its state (L8), and that no other deletion is refused without
+// a reason.
+func (l *simLedger) delete(c fsm.Delete, r fsm.Result) {
+	l.t.Helper()
+	lock := l.locks[c.ID]
+	mustRefuse := c.IfState != l.state(c.ID)
+	if c.IfState == fsm.StateAbsent {
+		mustRefuse = l.live(lock) && lock.atMostOnce
+	}
+	switch refused := r.Outcome == fsm.Conflict; {
+	case refused != mustRefuse:
+		l.errorf("%v: a deletion with IfState %v had outcome %d at the lock %+v", c.ID, c.IfState, r.Outcome, lock)
+	case !refused:
+		delete(l.locks, c.ID)
+		delete(l.records, c.ID)
+	case c.IfState == fsm.StateAbsent:
+		l.endings.refusedDeletions++
+	}
+}
+
+func (l *simLedger) state(id fsm.RecordID) fsm.State {
+	switch _, completed := l.record(id); {
+	case completed:
+		return fsm.StateCompleted
+	case l.live(l.locks[id]):
+		return fsm.StateLocked
+	case l.locks[id] != nil:
+		return fsm.StateLapsed
+	default:
+		return fsm.StateAbsent
 	}
 }
