@@ -49,6 +49,7 @@ const (
 	granted    kind = "granted"
 	blocked    kind = "blocked" // the cluster refused a claim with key_blocked
 	renewed    kind = "renewed"
+	announcing kind = "announcing" // a renewal with newAttempt arrived, regardless of its outcome
 	saved      kind = "saved"
 	superseded kind = "superseded" // the cluster refused a save, because another caller has the lock
 	releasing  kind = "releasing"  // a release arrived, by token or by owner, regardless of its outcome
@@ -74,6 +75,8 @@ type event struct {
 	// protection and fingerprint are those of the claim, in a grant.
 	protection  protection
 	fingerprint string
+	// takeover says that a grant has replaced a lapsed lock, and soleOwner that no other owner has held that lock.
+	takeover, soleOwner bool
 }
 
 func (e event) String() string {

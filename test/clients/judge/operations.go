@@ -17,6 +17,7 @@ type operation struct {
 	Key, Token            string
 	Owner, Fingerprint    string
 	AtMostOnce, Reconcile bool
+	NewAttempt            bool
 	WaitMs                int64
 }
 
@@ -72,6 +73,7 @@ func operationsOf(r *http.Request, body []byte) (all []operation) {
 // verdict is the cluster's response to an operation.
 type verdict struct {
 	OK, Locked, Cached, Takeover bool
+	SoleOwner                    bool
 	Token, Code                  string
 	Fence                        uint64
 	LeaseMs                      int64
@@ -104,6 +106,9 @@ func (g *gateway) note(operations []operation, asked moment, status int, respons
 		if o.kind == "release" {
 			g.process.subject.journal.add(key, event{at: asked, kind: releasing, process: e.process, fence: e.fence})
 		}
+		if o.NewAttempt {
+			g.process.subject.journal.add(key, event{at: asked, kind: announcing, process: e.process, fence: e.fence})
+		}
 		switch {
 		case v.Locked:
 			g.fences.Store(holder{key: o.Key, token: v.Token}, v.Fence)
@@ -114,6 +119,8 @@ func (g *gateway) note(operations []operation, asked moment, status int, respons
 			e.fence = v.Fence
 			e.protection = o.protection()
 			e.fingerprint = o.Fingerprint
+			e.takeover = v.Takeover
+			e.soleOwner = v.SoleOwner
 			e.detail = fmt.Sprint("takeover ", v.Takeover)
 			if !v.EarlierAttemptAt.IsZero() {
 				e.earlierAttempt = v.EarlierAttemptAt.Sub(epoch)

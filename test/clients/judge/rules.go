@@ -33,12 +33,12 @@ type check func(history, story) string
 // checks it.
 var keyRules = map[int]check{
 	1:  beginsWithLease,
-	2:  allOf(chargesOnce, claimsProtection),
+	2:  allOf(chargesOnce, claimsProtection, remembersTakeover),
 	3:  freesKey,
 	4:  savesResult,
 	5:  replaysWhole,
 	7:  keepsLease,
-	8:  allOf(releasesAfterFailure, neverGuesses),
+	8:  allOf(releasesAfterFailure, neverGuesses, announcesAttempt),
 	9:  allOf(getsPaid, secondCallSucceeds, recognizesRetry),
 	10: sparesReplacedCard,
 	11: booksCharge,
