@@ -2,10 +2,12 @@ package rollout
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/syllecta/syllecta/cluster"
 	"github.com/syllecta/syllecta/cmd/syllecta/settings"
+	"github.com/syllecta/syllecta/fsm"
 )
 
 // checkReleases rejects a run that would have to work with a node that cannot share a cluster with this release. Stopped nodes
@@ -35,6 +37,20 @@ func (s *survey) checkReleases() error {
 
 func tooOld(machine, version string) error {
 	return fmt.Errorf("%s has version %s, which is too old for this command; %s", machine, version, cluster.UpgradeSteps)
+}
+
+// checkBaseLevel rejects a rolling upgrade of a cluster whose feature level is too low for this release. Stopped nodes may have
+// any level, because the first upgraded leader raises it.
+func (p *plan) checkBaseLevel() error {
+	upgradesWhileServing := func(h *Host) bool {
+		return h.wasServing && h.packages.After != h.packages.Before && !h.packages.GoesBack
+	}
+	if p.view == nil || p.view.FeatureLevel >= fsm.BaseLevel || !slices.ContainsFunc(p.Hosts, upgradesWhileServing) {
+		return nil
+	}
+	return fmt.Errorf("the cluster is at feature level %d, but a rolling upgrade needs level %d; save a backup, "+
+		"remove max_feature_level from %s, run cluster up without --package, and wait until cluster status shows feature level %[2]d; "+
+		"see: syllecta manual UPGRADING.md#feature-levels", p.view.FeatureLevel, fsm.BaseLevel, p.FilePath)
 }
 
 // checkLevelLimits rejects a value of max_feature_level with which an upgraded node would not start.
