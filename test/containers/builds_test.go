@@ -24,7 +24,9 @@ var (
 	current = newBuild("current", func() (string, error) { return "../..", nil })
 	// released is the last release whose pods advertised their names to Raft.
 	released = newBuild("released", testcluster.ReleaseOf("0.7.0").Source)
-	last     = newBuild("last", testcluster.LastRelease().Source)
+	// lastCompatible is the last release that can share a cluster with the build `released`.
+	lastCompatible = newBuild("last-compatible", testcluster.ReleaseOf("0.16.0").Source)
+	last           = newBuild("last", testcluster.LastRelease().Source)
 )
 
 func newBuild(name string, source func() (string, error)) *build {

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/syllecta/syllecta/api/client"
+	"github.com/syllecta/syllecta/fsm"
 	"github.com/syllecta/syllecta/internal/assert"
 	"github.com/syllecta/syllecta/internal/mdtest"
 	"github.com/syllecta/syllecta/test/testcluster"
@@ -99,13 +100,17 @@ func TestKubernetesUpgradeThroughTheLastRelease(t *testing.T) {
 	l.sh("rm syllecta.yaml kustomization.yaml") // the release's page wrote neither
 	l.beginRollout()
 	l.sh("kubectl rollout undo statefulset/syllecta; kubectl delete pod/syllecta-2")
-	for _, b := range []*build{last, current} {
+	upgrade := func(b *build, level int) {
 		before := l.podIDs("")
 		l.install(b)
 		l.sh(l.recipe("Upgrade the cluster")[0])
 		l.checkReplaced(before)
 		l.awaitVoters(3)
+		l.await("kubectl exec syllecta-1 -- syllecta cluster status", fmt.Sprint("feature level ", level))
 	}
+	upgrade(lastCompatible, fsm.Level11)
+	upgrade(last, fsm.BaseLevel)
+	upgrade(current, fsm.FeatureLevel)
 	jobs.stop()
 	jobs.checkResults()
 }

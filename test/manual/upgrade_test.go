@@ -3,6 +3,7 @@
 package manual
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/syllecta/syllecta/internal/assert"
@@ -70,6 +71,7 @@ func TestMachinesUpgradeThroughTheLastRelease(t *testing.T) {
 	s.wantTooOld(upWithFile)
 	last := s.download(lastPackage)
 	s.sh(operator, "dpkg-deb -x "+last+" last; last/usr/bin/syllecta cluster up --package "+last)
+	s.await("node1", fmt.Sprintf("syllecta cluster status | grep 'feature level %d'", testcluster.LastRelease().Level()))
 	s.visit("UPGRADING.md").follow(upgradePackage)
 	s.wantUpgraded()
 	stop()
