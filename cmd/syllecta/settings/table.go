@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"strconv"
 	"strings"
 	"time"
 
@@ -174,7 +175,8 @@ func (n *Node) table() []setting {
 		equal(timeOf(&n.Cluster.PromoteAfter), duration("promote-after", cluster.DefaultPromoteAfter, 100*time.Millisecond, time.Hour,
 			"how long a new member must be healthy and caught up before it is promoted to a voter", &n.Cluster.PromoteAfter)),
 		integer("max-feature-level", "level", 0, 0, fsm.MaxFeatureLevel,
-			"highest feature level that the cluster can move to, which must be at least 11, or 0 for no limit; "+
+			"highest feature level that the cluster can move to, which must be at least "+
+				strconv.Itoa(fsm.BaseLevel)+", or 0 for no limit; "+
 				"set it before an upgrade so that you can roll back, because a higher level changes the formats and rules that all members use",
 			&n.Cluster.MaxFeatureLevel),
 
