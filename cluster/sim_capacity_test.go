@@ -94,8 +94,9 @@ func TestSimFullLeaderHandsOverOnce(t *testing.T) {
 	})
 }
 
-// TestSimFullLeaderKeepsOlderNodesAlive: an older release refuses nothing, so as leader it would fill all nodes until they die.
-func TestSimFullLeaderKeepsOlderNodesAlive(t *testing.T) {
+// TestSimFullLeaderAvoidsNodesWithoutABudget: a node without a memory budget refuses nothing, so as leader it would fill
+// all nodes until they die.
+func TestSimFullLeaderAvoidsNodesWithoutABudget(t *testing.T) {
 	t.Parallel()
 	withMemory(t, func(t *testing.T, c *simCluster, use func(...int64)) {
 		use(80, 0, 0)

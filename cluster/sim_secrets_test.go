@@ -6,8 +6,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/syllecta/syllecta/internal/assert"
 )
 
@@ -361,38 +359,5 @@ func TestSimFullLeaderAndSecrets(t *testing.T) {
 			follow(2 * simSettled) // each of the other nodes returns leadership at most once
 			c.wantElections(0, func() { follow(simSettled) })
 		})
-	})
-}
-
-// TestSimSlowNodeOfAnOlderReleaseHasTheSecrets imitates release 0.14.0, whose slow leader gives way to any fast voter.
-func TestSimSlowNodeOfAnOlderReleaseHasTheSecrets(t *testing.T) {
-	t.Parallel()
-	withSecrets(t, []simSecrets{allSecrets, noSecrets, noSecrets}, func(t *testing.T, c *simCluster, nodes []*simNode) {
-		old := nodes[0]
-		defer c.load(1, time.Second)()
-		giveWayForSlowness := func() {
-			setFlush(120*time.Millisecond, old)
-			time.Sleep(simSlowDiskCure)
-			assert.Must(t, old.process.Load().askToLead(t.Context(), raft.Server{ID: nodes[1].id, Address: nodes[1].addr}))
-			c.waitLeader(nodes[1])
-			c.wantLeaderToStay(simSettled)
-		}
-		recoverDisk := func() {
-			setFlush(simUsualFlush, old)
-			time.Sleep(simSettled)
-		}
-
-		giveWayForSlowness()
-		recoverDisk()
-		assert.Equal(t, "the leader after the first recovery", c.waitLeader().id, old.id)
-
-		giveWayForSlowness()
-		recoverDisk()
-		assert.Equal(t, "the leader after the second recovery", c.waitLeader().id, nodes[1].id)
-
-		c.stop(old) // for its upgrade
-		c.restart(old)
-		allSecrets.giveTo(old)
-		c.wantOneTransfer(old)
 	})
 }

@@ -145,10 +145,10 @@ func TestSimSlowLeaderStays(t *testing.T) {
 		"heavy load on all disks": {3, 100, func(_ *simCluster, f []*simNode) {
 			setFlush(slow/4, f...)
 		}},
-		"two followers of an older release": {3, 2, func(_ *simCluster, f []*simNode) {
+		"two followers without a report": {3, 2, func(_ *simCluster, f []*simNode) {
 			reportNoFlushes(f...)
 		}},
-		"one follower of an older release": {3, 2, func(_ *simCluster, f []*simNode) {
+		"one follower without a report": {3, 2, func(_ *simCluster, f []*simNode) {
 			reportNoFlushes(f[0])
 		}},
 	} {
@@ -168,7 +168,7 @@ func TestSimSlowLeaderStays(t *testing.T) {
 	}
 }
 
-// reportNoFlushes makes nodes answer pings as release 0.10.0 does.
+// reportNoFlushes makes nodes answer pings as if they had flushed too few times for a report.
 func reportNoFlushes(nodes ...*simNode) {
 	for _, s := range nodes {
 		s.process.Load().peers.ask.(*simEnd).reportsNoFlushes.Store(true)
