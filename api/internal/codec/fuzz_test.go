@@ -60,7 +60,7 @@ func FuzzDecodeClaim(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		sameAsTags(t, body)
 		var c types.Claim
-		if p := Claim(body, TTLLimit{Seconds: maxTestTTL}, &c, new(IgnoredNames)); p != nil {
+		if p := Claim(body, maxTestTTL, &c, new(IgnoredNames)); p != nil {
 			if p.Kind == nil || !utf8.ValidString(p.Detail) {
 				t.Fatalf("refused badly: %#v", p)
 			}
@@ -107,7 +107,7 @@ func FuzzDecodeComplete(f *testing.F) {
 func sameAsTags(t *testing.T, body []byte) {
 	t.Helper()
 	var got types.Claim
-	p := Claim(body, TTLLimit{Seconds: fsm.MaxTTLMs / 1_000}, &got, new(IgnoredNames))
+	p := Claim(body, fsm.MaxTTLMs/1_000, &got, new(IgnoredNames))
 	want, wantProblem := bindAs[types.Claim](body)
 	switch {
 	case p != nil && p.Kind == problem.UnknownField: // the tags do not say that a claim rejects unknown fields

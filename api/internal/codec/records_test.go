@@ -1,6 +1,7 @@
 package codec
 
 import (
+	"fmt"
 	"strconv"
 	"strings"
 	"testing"
@@ -13,7 +14,7 @@ import (
 const maxTestTTL, maxTestBody = 3600, 1000
 
 func claimIn(body string) *problem.Problem {
-	return Claim([]byte(body), TTLLimit{Seconds: maxTestTTL}, new(types.Claim), new(IgnoredNames))
+	return Claim([]byte(body), maxTestTTL, new(types.Claim), new(IgnoredNames))
 }
 
 func completeIn(body string) (c types.Completion, p *problem.Problem) {
@@ -23,7 +24,7 @@ func completeIn(body string) (c types.Completion, p *problem.Problem) {
 
 func batchIn(body string) ([]types.Claim, *problem.Problem) {
 	var in types.ClaimBatch
-	p := Claims([]byte(body), TTLLimit{Seconds: maxTestTTL}, &in, new(IgnoredNames))
+	p := Claims([]byte(body), maxTestTTL, &in, new(IgnoredNames))
 	return in.Records, p
 }
 
@@ -48,7 +49,7 @@ func TestDecodeClaimRefuses(t *testing.T) {
 		{"boolean for a number", k + `"waitMs":true}`, problem.InvalidField, "waitMs is not an integer"},
 		{"no ttl", k + `"ttlSeconds":0}`, problem.InvalidField, "ttlSeconds must be between 1 and 3600"},
 		{"negative ttl", k + `"ttlSeconds":-1}`, problem.InvalidField, "between 1 and 3600"},
-		{"long ttl", k + `"ttlSeconds":3601}`, problem.InvalidField, "between 1 and 3600"},
+		{"long ttl", k + fmt.Sprintf(`"ttlSeconds":%d}`, fsm.MaxTTLMs/1_000+1), problem.InvalidField, "between 1 and 3600"},
 		{"huge ttl", k + `"ttlSeconds":99999999999999999999999}`, problem.InvalidField, "between 1 and 3600"},
 		{"short lock", k + `"lockMs":999}`, problem.InvalidField, "lockMs must be 0 or between 1000 and 86400000"},
 		{"long lock", k + `"lockMs":86400001}`, problem.InvalidField, "lockMs"},
@@ -254,7 +255,7 @@ func BenchmarkDecodeClaim(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		var in types.Claim
-		if p := Claim(body, TTLLimit{Seconds: maxTestTTL}, &in, nil); p != nil {
+		if p := Claim(body, maxTestTTL, &in, nil); p != nil {
 			b.Fatal(p.Detail)
 		}
 	}
@@ -266,7 +267,7 @@ func BenchmarkDecodeClaims(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		var in types.ClaimBatch
-		if p := Claims(body, TTLLimit{Seconds: maxTestTTL}, &in, nil); p != nil {
+		if p := Claims(body, maxTestTTL, &in, nil); p != nil {
 			b.Fatal(p.Detail)
 		}
 	}

@@ -13,13 +13,13 @@ import (
 func waitOf(c *types.Claim) time.Duration { return time.Duration(c.WaitMs) * time.Millisecond }
 
 func decodeClaim(req *request, c *types.Claim) *problem.Problem {
-	p := codec.Claim(req.http.Body(), req.ttlOfClaims(), c, req.http.Ignored())
+	p := codec.Claim(req.http.Body(), req.limits().maxTTLSeconds, c, req.http.Ignored())
 	req.http.AllowWait(waitOf(c))
 	return p
 }
 
 func decodeClaims(req *request, batch *types.ClaimBatch) *problem.Problem {
-	p := codec.Claims(req.http.Body(), req.ttlOfClaims(), batch, req.http.Ignored())
+	p := codec.Claims(req.http.Body(), req.limits().maxTTLSeconds, batch, req.http.Ignored())
 	req.http.SetOperations(len(batch.Records))
 	for i := range batch.Records {
 		req.http.AllowWait(waitOf(&batch.Records[i]))

@@ -1,9 +1,6 @@
 package recordapi
 
-import (
-	"github.com/syllecta/syllecta/api/internal/codec"
-	"github.com/syllecta/syllecta/fsm"
-)
+import "github.com/syllecta/syllecta/fsm"
 
 // limits has the limits and the defaults of records.
 type limits struct {
@@ -33,10 +30,4 @@ func (l limits) under(p *fsm.Plan) limits {
 		l.maxBodyBytes = min(l.maxBodyBytes, int(p.MaxBodyBytes))
 	}
 	return l
-}
-
-// ttlOfClaims is the limit with which a claim is read. A retry may have the TTL from before a limit was lowered, and must still get
-// its result. So the state machine rejects such a TTL, and only where it would grant a lock.
-func (c *caller) ttlOfClaims() codec.TTLLimit {
-	return codec.TTLLimit{Seconds: c.limits().maxTTLSeconds, Tolerated: fsm.MaxTTLMs / 1_000}
 }
