@@ -71,11 +71,9 @@ func (s *syllecta) gatewayFlags(ctx context.Context, dir string, urls ...string)
 	for _, url := range urls {
 		ports = append(ports, portOf(strings.TrimPrefix(url, "http://")))
 	}
-	args := []string{"--kek-file=" + kek, "--callback-allow-cidr=127.0.0.0/8", "--callback-ports=" + strings.Join(ports, ",")}
-	if s.hasListeners(ctx) {
-		args = append(args, "--callback-allow-listeners")
-	}
-	return args, nil
+	return []string{
+		"--kek-file=" + kek, "--callback-allow-cidr=127.0.0.0/8", "--callback-ports=" + strings.Join(ports, ","), "--callback-allow-listeners",
+	}, nil
 }
 
 // addSource creates a source that delivers raw bodies. A concurrency of 0 is the default.
@@ -120,9 +118,6 @@ func measureDrain(ctx context.Context, s *syllecta, o options, dir string, out, 
 		}
 		fmt.Fprintf(out, "%s drains %d events, %d at a time: %.0f a second, for %.0f µs of CPU each.\n",
 			s.name(), o.drain, concurrency, rate, cpuMicros)
-		if !s.hasListeners(ctx) {
-			continue
-		}
 		listened, cpuMicros, err := drainOnce(ctx, s, dir, progress, o.drain, concurrency, true)
 		if err != nil {
 			return err

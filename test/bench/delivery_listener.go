@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"time"
 
@@ -11,11 +10,6 @@ import (
 
 	"github.com/syllecta/syllecta/api/types"
 )
-
-// hasListeners reports whether the binary has the command listen, which a baseline may lack.
-func (s *syllecta) hasListeners(ctx context.Context) bool {
-	return exec.CommandContext(ctx, s.binary, "listen", "--to=", "--help").Run() == nil
-}
 
 // startListener starts `syllecta listen` for a source's first destination, and waits until it is connected.
 func (g *gateway) startListener(ctx context.Context, s *syllecta, source *types.Source, to string) (*server, error) {
