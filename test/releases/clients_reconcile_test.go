@@ -62,6 +62,7 @@ var crashedOrders = []crashedOrder{
 // ReconcileOthers. They run against today's server at the release's feature level, across the rise of that level, and at today's.
 // Like TestReleasedClients, it is not parallel, because of its short leases.
 func TestReleasedClientsChargeOnce(t *testing.T) {
+	testcluster.Nightly(t)
 	commands := buildPayers(t)
 	c := startCluster(t, last, newKEK(t, last))
 	c.ok(t, "POST /v1/admin/tenants", admin, object{"slug": "shop"})
