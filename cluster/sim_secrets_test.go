@@ -6,6 +6,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/syllecta/syllecta/internal/assert"
 )
 
@@ -359,5 +361,38 @@ func TestSimFullLeaderAndSecrets(t *testing.T) {
 			follow(2 * simSettled) // each of the other nodes returns leadership at most once
 			c.wantElections(0, func() { follow(simSettled) })
 		})
+	})
+}
+
+// TestSimSlowNodeHasTheSecrets has an operator move leadership away from the only node with the secrets whenever that node is slow.
+func TestSimSlowNodeHasTheSecrets(t *testing.T) {
+	t.Parallel()
+	withSecrets(t, []simSecrets{allSecrets, noSecrets, noSecrets}, func(t *testing.T, c *simCluster, nodes []*simNode) {
+		slow := nodes[0]
+		defer c.load(1, time.Second)()
+		giveWayForSlowness := func() {
+			setFlush(120*time.Millisecond, slow)
+			time.Sleep(simSlowDiskCure)
+			assert.Must(t, slow.process.Load().askToLead(t.Context(), raft.Server{ID: nodes[1].id, Address: nodes[1].addr}))
+			c.waitLeader(nodes[1])
+			c.wantLeaderToStay(simSettled)
+		}
+		recoverDisk := func() {
+			setFlush(simUsualFlush, slow)
+			time.Sleep(simSettled)
+		}
+
+		giveWayForSlowness()
+		recoverDisk()
+		assert.Equal(t, "the leader after the first recovery", c.waitLeader().id, slow.id)
+
+		giveWayForSlowness()
+		recoverDisk()
+		assert.Equal(t, "the leader after the second recovery", c.waitLeader().id, nodes[1].id)
+
+		c.stop(slow)
+		c.restart(slow)
+		allSecrets.giveTo(slow)
+		c.wantOneTransfer(slow)
 	})
 }
