@@ -94,7 +94,7 @@ func TestListsWithoutLocksCountNone(t *testing.T) {
 	o.letLeasesExpire()
 
 	for _, query := range []string{"?state=completed", "?state=scopes", "?status=402", "?state=any&status=402", "?state=blocked&status=402"} {
-		wantText(o.b, recordsList+query, "Blocked Lapsed In progress", "!is blocked", "!could not be counted")
+		wantText(o.b, recordsList+query, "Blocked Lapsed In progress", "!is blocked", "!are counted from")
 	}
 	wantText(o.b, recordsList+"?state=any", "1 key is blocked.", "Blocked 1 Lapsed 1")
 }

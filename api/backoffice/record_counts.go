@@ -13,7 +13,7 @@ import (
 // lockCounts has the number of locks in each tab of the records page. As in the API, `lapsed` includes the blocked keys.
 type lockCounts struct {
 	blocked, lapsed, locked int64
-	// known is false if the API has counted nothing. partial is set if it has counted only a part of the locks.
+	// known is false if the API has counted nothing, as below feature level 18. partial is set if it has counted only a part of the locks.
 	known, partial bool
 }
 
@@ -79,7 +79,7 @@ func (c lockCounts) say(filtered bool) string {
 	case len(sentences) > 0:
 		return strings.Join(sentences, " ")
 	case !c.known:
-		return "The locks could not be counted."
+		return "Locks are counted from feature level 18 on."
 	case c.partial:
 		return "No " + matching + "lapsed locks found so far."
 	default:

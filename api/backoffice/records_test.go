@@ -38,7 +38,7 @@ func TestLockCountsInWords(t *testing.T) {
 		{lockCounts{known: true, blocked: 1200, lapsed: 1231}, false, "1,200 keys are blocked. 31 other locks lapsed without a result.", "1,200"},
 		{lockCounts{known: true, partial: true, blocked: 2, lapsed: 2}, false, "At least 2 keys are blocked.", "2+"},
 		{lockCounts{known: true, partial: true}, false, "No lapsed locks found so far.", "0+"},
-		{lockCounts{}, false, "The locks could not be counted.", ""},
+		{lockCounts{}, false, "Locks are counted from feature level 18 on.", ""},
 	} {
 		assert.Equal(t, "headline", c.counts.say(c.filtered), c.headline)
 		assert.Equal(t, "count of the tab Blocked", c.counts.format(c.counts.blocked), c.tab)
