@@ -158,8 +158,9 @@ func testLongAbsence(t *testing.T, b *book) {
 			others = append(others, n)
 		}
 	}
-	// The log behind a snapshot keeps as many entries as lie between two.
-	for range 2 {
+	// The log behind a snapshot keeps as many entries as lie between two. If the leader has seen this follower catch up after
+	// its last restart, it keeps the follower's entries for four more snapshots.
+	for range 2 + 4 {
 		b.writeUntilSnapshots(t, others...)
 	}
 	away.Restart()
