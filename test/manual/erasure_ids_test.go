@@ -17,7 +17,7 @@ import (
 // TestUpgradeStepReplacesTheIDsOfErasedEvents erases an event with a release at level 11, and runs the changelog's script
 // after the upgrade.
 func TestUpgradeStepReplacesTheIDsOfErasedEvents(t *testing.T) {
-	testcluster.Long(t)
+	testcluster.Nightly(t)
 	testcluster.Need(t, "bash", "jq")
 	t.Parallel()
 	script := blocksOf(mdtest.Read(t, "docs/CHANGELOG.md").Section("Events that you have erased"))[0]
