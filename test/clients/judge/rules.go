@@ -227,12 +227,12 @@ func freesKey(h history, s story) string {
 	return "no work began, but the record stays " + s.state
 }
 
-// lockOf returns the fence of the work's lock. A handler does not report its fence, so lockOf takes the last grant before
-// the work.
+// lockOf returns the fence of the work's lock. A handler does not report its fence, so lockOf takes the highest one that was granted
+// before the work. A response with a lower fence may arrive later, but that lock has already ended.
 func (s story) lockOf(work event) (fence uint64) {
 	for _, l := range s.leasesOf(work) {
 		if l.kind == granted && l.at <= work.at {
-			fence = l.fence
+			fence = max(fence, l.fence)
 		}
 	}
 	return fence
