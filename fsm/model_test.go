@@ -47,7 +47,7 @@ type modelRecord struct {
 	sole bool
 	// protected says that the holder has sent AtMostOnce or Reconcile.
 	protected bool
-	// waits is what the lock waits for once it has lapsed, or "" if the lock was granted below level 18 and has refused no claim.
+	// waits is what the lock waits for once it has lapsed, or "" if that follows from its other fields.
 	waits WaitsFor
 	// keepsLife says that a result does not inherit life, and announced that the holder has sent NewAttempt. Both need level 18.
 	keepsLife, announced bool
@@ -325,7 +325,7 @@ func (o *model) waitsAfter(c Claim, fingerprint string) WaitsFor {
 	case c.Reconcile:
 		return "reconcile"
 	case fingerprint != "" && modelMiddlewareKey.MatchString(c.ID.Key):
-		return "expiry"
+		return "" // the lock is the middleware's only while it has its fingerprint, which a release can drop
 	}
 	return "person"
 }
