@@ -19,6 +19,8 @@ type EventQuery struct {
 	Unmatched   bool
 	// OnlyLasting leaves out the events of temporary destinations, unless Destination names one.
 	OnlyLasting bool
+	// AlsoListed are temporary destinations to which OnlyLasting does not apply.
+	AlsoListed []SourceID
 	// Name selects events by an id. It must equal the event's ID, its ProviderID, or the part of its ProviderID before the
 	// first slash. "" is all.
 	Name string

@@ -86,7 +86,7 @@ func listEvents(ctx context.Context, req *request, in types.EventQuery) (*types.
 		return nil, err
 	}
 	q.Tenant = t.ID
-	q.OnlyLasting = true
+	req.omitCopies(&q)
 
 	counted := in.Cursor == "" // by default, only the first page has counts
 	if in.Counts != nil {

@@ -183,6 +183,20 @@ func (req *request) removeTemporary(ctx context.Context, destinations ...*fsm.So
 	return nil
 }
 
+// omitCopies makes a list leave out the events of temporary destinations that it does not name. A stored destination without a
+// creator stays listed until its listener ends, because the release that created it listed its events.
+func (req *request) omitCopies(q *fsm.EventQuery) {
+	q.OnlyLasting = true
+	dir := req.Node().Directory()
+	for _, source := range dir.Sources(q.Tenant) {
+		for _, s := range dir.TemporaryDestinations(source) {
+			if s.CreatedBy == "" {
+				q.AlsoListed = append(q.AlsoListed, s.ID)
+			}
+		}
+	}
+}
+
 // destinationNamed returns a source's destination, which may be temporary, or nil.
 func destinationNamed(dir *fsm.Directory, source *fsm.Source, name string) *fsm.Source {
 	if !strings.HasPrefix(name, fsm.TemporaryPrefix) {
