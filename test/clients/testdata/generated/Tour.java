@@ -75,7 +75,7 @@ public class Tour {
     }
 
     static void list(long fence) throws Exception {
-        var page = records.listLocks("orders", "any", null, null, null, null, null, null, null, null, null);
+        var page = records.listLocks("orders", "any", null, null, null, null, null, null, null, null, null, null, null);
         boolean sameFence = page.getCompleted().stream().anyMatch(completed -> completed.getFence() == fence);
         System.out.printf("records: %s locked, %s completed, same fence %s%n", page.getRecords().size(), page.getCompleted().size(), sameFence);
 
