@@ -238,6 +238,7 @@ class Batches(Scripted):
 
 class InTheCluster(ClusterTest):
     async def test_a_batch_carries_256_levels_and_two_names_that_are_halves_of_emoji(self):
+        self.enterContext(mock.patch.object(Batcher, "_watch_loop"))  # a timer of the first calls could split the last turn
         deep = []
         for _ in range(255):
             deep = [deep]
@@ -250,7 +251,7 @@ class InTheCluster(ClusterTest):
         await work("deep")
         halves = await self.client.aclaim(self.scope, "halves")
         await halves.lock.acomplete(_json.Raw(r'{"\ud83c": 1, "\ud83d": 1}'))
-        with mock.patch.object(Batcher, "_watch_loop"), mock.patch.object(_json, "results", wraps=_json.results) as read_batch:
+        with mock.patch.object(_json, "results", wraps=_json.results) as read_batch:
             replayed = await asyncio.gather(work("deep"), work("halves"))
         self.assertEqual(replayed, [deep, {"\ufffd": 1}])
         self.assertEqual(self.runs, ["deep"])
