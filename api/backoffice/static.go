@@ -128,8 +128,8 @@ var frame = sync.OnceValue(func() *template.Template {
 	}).ParseFS(templateSources, "templates/layout.html", "templates/parts.html"))
 })
 
-// templates has a template set for each page: its own file, the layout and the parts. They are parsed on first use, so that
-// commands which serve no page skip that work.
+// templates has a template set for each page: the layout, the parts, and its own files, such as sources.html and
+// sources.new.html. They are parsed on first use, so that commands which serve no page skip that work.
 var templates = sync.OnceValue(parseTemplates)
 
 func parseTemplates() map[string]*template.Template {
@@ -139,9 +139,10 @@ func parseTemplates() map[string]*template.Template {
 		panic(err)
 	}
 	for _, f := range files {
-		if f.Name() != "layout.html" && f.Name() != "parts.html" {
+		page, suffix, _ := strings.Cut(f.Name(), ".")
+		if suffix == "html" && page != "layout" && page != "parts" {
 			set := template.Must(frame().Clone())
-			sets[f.Name()] = template.Must(set.ParseFS(templateSources, "templates/"+f.Name()))
+			sets[f.Name()] = template.Must(set.ParseFS(templateSources, "templates/"+page+".*"))
 		}
 	}
 	return sets
