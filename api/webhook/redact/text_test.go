@@ -26,10 +26,19 @@ var markedTexts = map[string]string{
 	"Python":            `cannot save ‹{'account': {'number': '12345'}}›`,
 	"object in HTML":    `<pre>‹{&quot;account&quot;:{&quot;number&quot;:12345}}›`,
 	"escaped object":    `body="‹{\n \"account\": {\n \"number\": 12345}}"›`,
-	"email address":     "no customer '‹o'neil+a@example.com›' or <‹åsa@exempel.se›> for order 7",
-	"quoted local part": `no customer ‹"ann lee"@example.com› today`,
-	"card":              "declined ‹4242 4242 4242 4242 12/27 123› for order 7, and ‹378282246310005›",
-	"all of them":       "‹ann@example.com› paid with ‹4242424242424242›, pin: ‹1 for order 7›",
+	"email address":     "no customer '‹o'neil+a@example.com' for order 7›",
+	"foreign address":   "no customer <‹åsa@exempel.se> for order 7›",
+	"quoted local part": `no customer ‹"ann lee"@example.com today›`,
+	"card":              "declined ‹4242 4242 4242 4242 12/27 123 for order 7›",
+	"all of them":       "order 7: ‹4242424242424242 of ann@example.com, pin: 1›",
+
+	"CSV":                  "Ann,‹ann@example.com,correcthorse7,078-05-1120\nBob,,hunter2\n›",
+	"CSV with a card":      "Ann;‹378282246310005;12/27;1234;correcthorse7›",
+	"row in an error":      "ERROR: null value in column\nFailing row contains (7, Ann, ‹ann@example.com, correcthorse7, null).›",
+	"secret before it":     "correcthorse7,‹ann@example.com›",
+	"address in a pair":    "id=7&user=‹ann@example.com correcthorse7›",
+	"card in a pair":       "id=7&n=‹4242424242424242 123 correcthorse7›",
+	"address after a form": "see /?to=‹bob@example.com›&page=2 for ‹ann@example.com correcthorse7›",
 
 	"form":              "id=7&password=‹a%20b›&email=&to=‹Ann%40example.com›&api_key=‹sk_live_abcdefgh12›&user[pin]=‹1›&order=8",
 	"encoded values":    "a=‹4242+4242+4242+4242›&b=‹%7B%22pin%22%3A1%7D›&next=‹/in?token=x›&type=card&number=3",
@@ -81,7 +90,7 @@ func TestResponseInJSON(t *testing.T) {
 	for _, response := range []string{
 		`{"error":"no","password":"‹x›"}`,
 		`{"code":7,"error":"cannot save ‹{\"password\":\"x\"}›"}`,
-		`{"errors":["Unexpected token: ‹<›","no customer ‹ann@example.com› here","no order: 7"]}`,
+		`{"errors":["Unexpected token: ‹<›","no customer ‹ann@example.com here›","no order: 7"]}`,
 		`{"request":"‹{\"a\":1}›","pin: ‹1›":null}`,
 	} {
 		before, after := beforeAndAfter(response)

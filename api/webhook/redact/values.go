@@ -38,18 +38,21 @@ func hasMailAddress(text string) bool {
 	return mayHaveMailAddress(text) && mailAddress.MatchString(text)
 }
 
-// mailAddressesOutside yields the email addresses that are not in one of the fields.
-func mailAddressesOutside(text string, fields formFields) iter.Seq[span] {
+// mailAddressesIn yields the email addresses in a text. For an address in one of the fields, it yields that field, because
+// the characters of an address include = and &.
+func mailAddressesIn(text string, fields formFields) iter.Seq[span] {
 	return func(yield func(span) bool) {
 		if !mayHaveMailAddress(text) {
 			return
 		}
 		previousEnd := 0
 		for found := range matchesIn(text, mailAddress, 0) {
-			_, isInField := fields.around(found)
-			start := previousEnd + mailAddressStart(text[previousEnd:found.start], text[found.start])
+			address := span{previousEnd + mailAddressStart(text[previousEnd:found.start], text[found.start]), found.end}
+			if field, ok := fields.around(found); ok {
+				address = field.span
+			}
 			previousEnd = found.end
-			if !isInField && !yield(span{start, found.end}) {
+			if !yield(address) {
 				return
 			}
 		}

@@ -30,6 +30,9 @@ func TestRepeatedPiecesAreReadOnce(t *testing.T) {
 		"a@b.cd ", "a@b.cd+", "4242424242424242,", "?pin=1&", "&pin=&", "?a=pin:1 ", `<p name="a" `, "<name>a", "{ ", "a ", "a'", "[1]\n",
 	} {
 		text := strings.Repeat(piece, (1<<19)/len(piece))
+		if hasMailAddress(piece) || hasCard(piece) { // which would end the text at its beginning
+			text = "rejected, " + text
+		}
 		if got := Text(text); got == Redacted {
 			t.Errorf("%q is hidden as a whole", piece)
 		}

@@ -69,9 +69,9 @@ var markedDocuments = map[string]string{
 	"truncated":           `<a><b>Ann</b><email>‹ann@example.com</email><token>x›`,
 	"truncated, harmless": `<a><b>Ann</b><c`,
 	"wrong end tag":       `<a><token>‹x</b><b>ann@example.com</token></a>›`,
-	"text after the root": `<a>‹ann@example.com›</a> pin: ‹1›`,
-	"two roots":           `<a>‹ann@example.com›</a><pin>‹1</pin>›`,
-	"own entities":        `<!DOCTYPE a [<!ENTITY e "x">]><a><b>‹ann@example.com›</b></a>`,
+	"text after the root": `<a>Ann</a> pin: ‹1 for order 7›`,
+	"two roots":           `<a>Ann</a><pin>‹1</pin>›`,
+	"own entities":        `<!DOCTYPE a [<!ENTITY e "x">]><a><b>‹ann@example.com</b></a>›`,
 }
 
 func TestXML(t *testing.T) {
