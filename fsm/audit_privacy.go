@@ -24,8 +24,8 @@ func (d *Directory) AuditKey(t *Tenant, key string) string {
 	return d.hashAuditKey(t.PublicID, key)
 }
 
-// hashAuditKey returns the keyed hash of a record's key. It derives a secret for each tenant from KeyHashSecret, so that the
-// hashes do not reveal that two tenants use the same key.
+// hashAuditKey returns the keyed hash of a record's key, or of a part of a URL. It derives a secret for each tenant from
+// KeyHashSecret, so that the hashes do not reveal that two tenants use the same key.
 //
 // A search of the audit log hashes the wanted key with the same secret. That still works after a restore, because a backup
 // contains KeyHashSecret as well as the audit log.

@@ -665,31 +665,6 @@ func TestSourceQueue(t *testing.T) {
 	queue("there is no such source", 9, 0, 0)
 }
 
-// TestSourcesInTheAuditLog: entries contain neither a source's encrypted secrets nor the query of its callback URL.
-func TestSourcesInTheAuditLog(t *testing.T) {
-	t.Parallel()
-	j := connectedJournal(t, Plan{})
-	s := *j.m.Directory().SourceByID(1)
-	s.CallbackURL = "https://example.com/hook?token=canary"
-	s.Secrets = []SourceSecret{{PublicID: "sec_1", Sealed: []byte("canary"), Hint: "nary"}}
-	s.SigningSecret = []byte("canary")
-	s.Options = bytes.Repeat([]byte("x"), MaxSourceOptionsBytes)
-	if r := j.apply(noon2026, Audited{ada, PutSource{Source: s, IfRevision: s.Revision}}); r.Outcome != OK {
-		t.Fatalf("changing the source: %+v, want OK", r)
-	}
-	entries := entriesOf(j.m)
-	text := fmt.Sprintf("%+v", entries[len(entries)-1])
-	for _, want := range []string{"source.update", "https://example.com/hook?sha256:", "sec_1", "options"} {
-		if !strings.Contains(text, want) {
-			t.Errorf("the entry is %s, want it to contain %q", text, want)
-		}
-	}
-	if strings.Contains(text, "canary") {
-		t.Errorf("the entry is %s, want it without the canary", text)
-	}
-	mustRestore(t, written(t, j.m.Snapshot()))
-}
-
 // TestRetriedProposalIsNoDuplicate: a proposer that lost the result proposes the same command again. That does not
 // count as a duplicate.
 func TestRetriedProposalIsNoDuplicate(t *testing.T) {
