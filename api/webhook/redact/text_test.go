@@ -39,6 +39,8 @@ var markedTexts = map[string]string{
 	"address in a pair":    "id=7&user=‹ann@example.com correcthorse7›",
 	"card in a pair":       "id=7&n=‹4242424242424242 123 correcthorse7›",
 	"address after a form": "see /?to=‹bob@example.com›&page=2 for ‹ann@example.com correcthorse7›",
+	"card ends a URL":      "POST /pay?card=‹4242424242424242 12/27 123›",
+	"address ends a URL":   "Ann\thttps://a.example/u?to=‹ann@example.com\tcorrecthorse7›",
 
 	"form":              "id=7&password=‹a%20b›&email=&to=‹Ann%40example.com›&api_key=‹sk_live_abcdefgh12›&user[pin]=‹1›&order=8",
 	"encoded values":    "a=‹4242+4242+4242+4242›&b=‹%7B%22pin%22%3A1%7D›&next=‹/in?token=x›&type=card&number=3",

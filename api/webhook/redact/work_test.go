@@ -28,9 +28,10 @@ func TestRepeatedPiecesAreReadOnce(t *testing.T) {
 	t.Parallel()
 	for _, piece := range []string{
 		"a@b.cd ", "a@b.cd+", "4242424242424242,", "?pin=1&", "&pin=&", "?a=pin:1 ", `<p name="a" `, "<name>a", "{ ", "a ", "a'", "[1]\n",
+		"&a=a@b.cd", "&n=4242424242424242",
 	} {
 		text := strings.Repeat(piece, (1<<19)/len(piece))
-		if hasMailAddress(piece) || hasCard(piece) { // which would end the text at its beginning
+		if hasMailAddress(piece) || hasCard(piece) { // which could end the text at its beginning
 			text = "rejected, " + text
 		}
 		if got := Text(text); got == Redacted {
