@@ -296,7 +296,7 @@ func (req *request) showAnswers(out *types.Event, t *fsm.Tenant, e *fsm.Event) {
 			req.api.pipeline.Config().Logger.Error("cannot decrypt a destination's response",
 				"requestId", req.ID(), "event", e.ID.String(), "error", err)
 		}
-		out.AttemptLog[i].Answer = string(plain)
+		out.AttemptLog[i].Answer = req.visibleAnswer(string(plain), e)
 	}
 }
 
