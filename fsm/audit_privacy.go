@@ -24,14 +24,19 @@ func (d *Directory) AuditKey(t *Tenant, key string) string {
 	return d.hashAuditKey(t.PublicID, key)
 }
 
-// hashAuditKey returns the keyed hash of a record's key, or of a part of a URL. It derives a secret for each tenant from
-// KeyHashSecret, so that the hashes do not reveal that two tenants use the same key.
+// hashAuditKey returns the keyed hash of a record's key. It derives a secret for each tenant from KeyHashSecret, so that the
+// hashes do not reveal that two tenants use the same key.
 //
 // A search of the audit log hashes the wanted key with the same secret. That still works after a restore, because a backup
 // contains KeyHashSecret as well as the audit log.
 func (d *Directory) hashAuditKey(tenant, key string) string {
-	secret := hmacOf(d.KeyHashSecret[:], "audit keys/"+tenant)
-	hash := hmacOf(secret, key)
+	return d.keyedHash("audit keys/"+tenant, key)
+}
+
+// keyedHash returns a part of a text's HMAC, under a secret that it derives for the given purpose.
+func (d *Directory) keyedHash(purpose, text string) string {
+	secret := hmacOf(d.KeyHashSecret[:], purpose)
+	hash := hmacOf(secret, text)
 	return fmt.Sprintf("hmac-sha256:%x", hash[:auditKeyHashBytes])
 }
 

@@ -42,8 +42,7 @@ func sourceFields(d *Directory, s *Source) []field {
 }
 
 // urlText returns a destination's URL for the audit log. The path and the query may contain a token, so a hash replaces them.
-// The hash lets a change of the path alone leave an entry. It is keyed, so that a reader cannot check guesses at the token.
-// Below Level18, only the query is replaced.
+// The hash lets a change of the path alone leave an entry. Below Level18, only the query is replaced.
 //
 // The API rejects a URL with a user or a fragment. The function does without net/url, whose results may change with Go's version.
 func (d *Directory) urlText(tenant, url string) string {
@@ -60,14 +59,19 @@ func (d *Directory) urlText(tenant, url string) string {
 	if hostEnd < 0 || rest[hostEnd:] == "/" {
 		return shortText(url)
 	}
-	return shortText(scheme + "://" + rest[:hostEnd] + "/" + d.hashAuditKey(tenant, rest[hostEnd:]))
+	return shortText(scheme + "://" + rest[:hostEnd] + "/" + d.hashAuditURL(tenant, rest[hostEnd:]))
 }
 
 // optionsText returns a source's options for the audit log. The option notificationUrl may contain a token, too. The state
 // machine does not parse options, so from Level18 on, a hash replaces all options if one of them is a URL.
 func (d *Directory) optionsText(tenant, options string) string {
 	if d.HasLevel(Level18) && strings.Contains(options, "://") {
-		return d.hashAuditKey(tenant, options)
+		return d.hashAuditURL(tenant, options)
 	}
 	return shortText(options)
+}
+
+// hashAuditURL returns a keyed hash, so that a reader of the audit log cannot check guesses at a token.
+func (d *Directory) hashAuditURL(tenant, text string) string {
+	return d.keyedHash("audit urls/"+tenant, text)
 }

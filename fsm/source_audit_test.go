@@ -53,7 +53,7 @@ func TestAuditLogKeepsOnlyTheOriginOfAURL(t *testing.T) {
 	j := connectedJournal(t, Plan{})
 	j.apply(0, toLevel18)
 	hash := func(rest string) string {
-		return j.m.Directory().hashAuditKey(j.m.Directory().Tenant(1).PublicID, rest)
+		return j.m.Directory().hashAuditURL(j.m.Directory().Tenant(1).PublicID, rest)
 	}
 	for _, c := range []struct{ url, want string }{
 		{"https://chat.example/services/T1/canary", "https://chat.example/" + hash("/services/T1/canary")},

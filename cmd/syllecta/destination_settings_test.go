@@ -282,7 +282,7 @@ func (c *settingCheck) checkAPI() bool {
 	audit, err := c.api.AuditLog(ctx, types.AuditQuery{Tenant: "default", Order: "desc", Limit: 1})
 	assert.Must(c.t, err)
 	if entry := audit.Entries[0]; len(entry.Changes) == 0 || !strings.HasSuffix(entry.Action, ".update") {
-		c.t.Errorf("the newest audit entry is %+v, want an update with a change: see sourceFields in fsm/source.go", entry)
+		c.t.Errorf("the newest audit entry is %+v, want an update with a change: see sourceFields in fsm/source_audit.go", entry)
 	}
 
 	var ofSource types.SourceChange
