@@ -38,6 +38,9 @@ type breaker struct {
 	// recoveredAtMs is like upAtMs, but only attempts for events that had failed before count.
 	recoveredAtMs int64
 
+	// succeededAtMs is the start time of the latest successful attempt.
+	succeededAtMs int64
+
 	failingSinceMs int64
 	lastFailure    fsm.Attempt
 	lastFailed     fsm.EventID
@@ -68,6 +71,9 @@ func (b *breaker) note(a attemptStart, out outcome, nowMs int64, cooldown time.D
 	}
 	if pause > 0 {
 		b.pausedUntilMs = max(b.pausedUntilMs, nowMs+pause.Milliseconds())
+	}
+	if out.report.Result == fsm.DeliverySucceeded {
+		b.succeededAtMs = max(b.succeededAtMs, last.StartedAtMs)
 	}
 	if out.report.Result != fsm.DeliverySucceeded {
 		b.failingSinceMs = cmp.Or(b.failingSinceMs, last.StartedAtMs)

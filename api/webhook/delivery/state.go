@@ -26,6 +26,8 @@ type DestinationState struct {
 	// HoldsRetries says that failed events wait until an attempt has succeeded. That is so during the pauses after failures,
 	// and during the probes between those pauses.
 	HoldsRetries bool
+	// SucceededAtMs is the start time of the latest successful attempt, or 0.
+	SucceededAtMs int64
 	// FailingSinceMs is the start time of the first failed attempt after the last successful delivery. It is 0 if no attempt
 	// has failed since that delivery. LastFailure is the last failed attempt.
 	FailingSinceMs int64
@@ -90,6 +92,7 @@ func (w *Worker) Destination(s *fsm.Source) DestinationState {
 	if shown.source == nil || startsAfresh(shown.source, s) {
 		return state
 	}
+	state.SucceededAtMs = shown.succeededAtMs
 	state.FailingSinceMs = shown.failingSinceMs
 	state.LastFailure = shown.lastFailure
 	state.InheritedFailure = shown.inherited

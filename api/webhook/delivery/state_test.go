@@ -20,7 +20,7 @@ func TestDestinationStates(t *testing.T) {
 	fresh := DestinationState{Breaker: "closed"}
 	assert.Equal(t, "state before the first event", w.Destination(s), fresh)
 	o.waitStatus(o.accept(s, "evt_good"), fsm.EventProcessed)
-	assert.Equal(t, "state after a delivery", w.Destination(s), fresh)
+	waitForSuccess(t, w, s, noon2026)
 
 	rc.status.Store(http.StatusNotFound) // which is no matter of the breaker
 	o.waitAttempts(o.accept(s, "evt_404"), 1)
@@ -41,11 +41,22 @@ func TestDestinationStates(t *testing.T) {
 	changed := *o.Directory().SourceByID(s.ID)
 	changed.CallbackURL += "/new"
 	next := o.apply(fsm.PutSource{Source: changed, IfRevision: changed.Revision})[0].Source
-	if state := w.Destination(next); state.Breaker != "closed" || state.FailingSinceMs != 0 {
-		t.Errorf("state right after a change of the source = %+v, want a closed breaker and FailingSinceMs 0", state)
+	if state := w.Destination(next); state.Breaker != "closed" || state.FailingSinceMs != 0 || state.SucceededAtMs == noon2026 {
+		t.Errorf("state right after a change of the source = %+v, want a closed breaker and no earlier failure or success", state)
 	}
 	o.advance(2 * time.Minute)
-	waitFor(t, "all is delivered", func() bool { return o.count(fsm.EventProcessed) == 3 && w.Destination(next) == fresh })
+	waitFor(t, "all is delivered", func() bool { return o.count(fsm.EventProcessed) == 3 })
+	waitFor(t, "the state shows only a success", func() bool {
+		state := w.Destination(next)
+		return state.SucceededAtMs > noon2026 && state == DestinationState{Breaker: "closed", SucceededAtMs: state.SucceededAtMs}
+	})
+}
+
+// waitForSuccess waits until the state of a destination consists of a success at that time.
+func waitForSuccess(t *testing.T, w *Worker, s *fsm.Source, atMs int64) {
+	t.Helper()
+	want := DestinationState{Breaker: "closed", SucceededAtMs: atMs}
+	waitFor(t, "the state shows only the success", func() bool { return w.Destination(s) == want })
 }
 
 func TestHalfOpenDestination(t *testing.T) {
@@ -77,6 +88,8 @@ func TestNewLeaderInheritsFailure(t *testing.T) {
 	w := start(t, o, nil)
 	waitFor(t, "the failure is inherited", func() bool { return w.Destination(s).InheritedFailure.StatusCode == http.StatusNotFound })
 
+	assert.Equal(t, "SucceededAtMs before a delivery", w.Destination(s).SucceededAtMs, 0)
+
 	o.waitStatus(o.accept(s, "evt_good"), fsm.EventProcessed)
-	assert.Equal(t, "state after a delivery", w.Destination(s), DestinationState{Breaker: "closed"})
+	waitForSuccess(t, w, s, noon2026)
 }
