@@ -1,6 +1,10 @@
 package types
 
-import "github.com/syllecta/syllecta/internal/fields"
+import (
+	"strings"
+
+	"github.com/syllecta/syllecta/internal/fields"
+)
 
 // AsSource presents the destination as a source that has only this destination. A program can then show sources and
 // destinations with the same code. The source's field Intake, which describes received webhooks, stays empty.
@@ -28,6 +32,25 @@ func (s *Source) Queued() (n int64) {
 	}
 	return n
 }
+
+// Held returns how many of the events that [Source.Queued] counts have the status `held`.
+func (s *Source) Held() (n int64) {
+	if len(s.Destinations) == 0 && s.Delivery.Held {
+		return s.Delivery.Queued
+	}
+	for i := range s.Destinations {
+		if d := &s.Destinations[i].Delivery; d.Held {
+			n += d.Queued
+		}
+	}
+	return n
+}
+
+// NotResigned begins the ResignWarning of a destination whose `resignSecret` is not used.
+const NotResigned = "attempts are not re-signed"
+
+// SkipsResigning reports whether the source's settings keep its `resignSecret` from being used. ResignWarning then says why.
+func (s *Source) SkipsResigning() bool { return strings.HasPrefix(s.ResignWarning, NotResigned) }
 
 // DisabledDestinations returns the names of the entries of Destinations that are disabled.
 func (s *Source) DisabledDestinations() (names []string) {

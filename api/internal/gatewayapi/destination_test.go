@@ -65,9 +65,9 @@ func TestSourceTellsHowItsDeliveriesGo(t *testing.T) {
 
 	// The events of a disabled source have no next attempt.
 	p.Leader.Advance(time.Second)
-	known = delivery.DestinationState{Breaker: "closed"}
+	known = delivery.DestinationState{Breaker: "closed", SucceededAtMs: at}
 	disabled := *s
 	disabled.Disabled = true
 	p.Leader.Apply(fsm.PutSource{Source: disabled, IfRevision: s.Revision})
-	shown(`{"breaker":"closed","inFlight":0,"queued":2}`)
+	shown(`{"breaker":"closed","inFlight":0,"queued":2,"held":true,"lastSuccessAt":"2026-11-20T12:00:00.000Z"}`)
 }

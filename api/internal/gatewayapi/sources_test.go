@@ -53,7 +53,7 @@ func TestSources(t *testing.T) {
 		`"maxPerSecond":10000,"secrets":[],"signingSecretCreatedAt":"2026-11-20T12:00:00.000Z",` +
 		`"ingressPath":"/v1/t/demo/webhooks/standardwebhooks?source=eu",` +
 		`"createdAt":"2026-11-20T12:00:00.000Z","updatedAt":"2026-11-20T12:00:00.000Z",` +
-		`"disabledAt":"2026-11-20T12:00:00.000Z","delivery":{"breaker":"closed","inFlight":0,"queued":0}` + room
+		`"disabledAt":"2026-11-20T12:00:00.000Z","delivery":{"breaker":"closed","inFlight":0,"queued":0,"held":true}` + room
 	apitest.WantBody(t, second, 201, other+`,"signingSecret":"`+two.SigningSecret+`"}`)
 	if two.SigningSecret == made.SigningSecret {
 		t.Error("two sources sign with one key")
