@@ -376,12 +376,13 @@ func withheldText(attempts []types.EventAttempt) string {
 	return b.String()
 }
 
+// printDuplicates prints the oldest duplicate first, as printAttempts does. The API lists them newest first.
 func printDuplicates(t *cli.Terminal, duplicates []types.Duplicate) error {
 	if len(duplicates) == 0 {
 		return nil
 	}
 	w := t.NewTable("DUPLICATE AT", "SOURCE")
-	for _, d := range duplicates {
+	for _, d := range slices.Backward(duplicates) {
 		w.AppendRow(cli.Row(d.At.String(), d.Source))
 	}
 	return printPart(t, w)
@@ -409,6 +410,9 @@ func payloadText(e *types.Event) string {
 		}
 		parts = append(parts,
 			"No destination matches this event. Change a destination's --event-types, --filter or --callback-url, then "+next)
+	}
+	if e.Status == "held" && e.ReplayError != "" {
+		parts = append(parts, "A replay is not possible: "+cli.Printable(e.ReplayError)+".")
 	}
 	if e.Forgotten {
 		parts = append(parts, "The event was forgotten, so one resend from the provider is accepted as a new event.")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli/clitest"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestUnknownEventSuggestsACommand(t *testing.T) {
@@ -67,4 +68,23 @@ func TestRawSaysWhyValuesStayMasked(t *testing.T) {
 			t.Errorf("%s: stderr = %q, want it to contain %q", args, got, want)
 		}
 	}
+}
+
+func TestEventShowsItsDuplicatesOldestFirst(t *testing.T) {
+	t.Parallel()
+	api := clitest.NewAdminAPI(t, map[string]string{
+		"GET " + shopEvents + "/evt_2": `{"eventId":"evt_2","duplicates":[{"at":"2026-11-29T12:00:09.000Z","source":"eu"},` +
+			`{"at":"2026-11-29T12:00:04.000Z","source":"eu"}]}`,
+	})
+	out, _, _ := program.Run(t, api.Env(), "events", "show", "evt_2", "--tenant", "shop")
+	assert.Contains(t, "the output", out, "12:00:04.000Z  eu\n2026-11-29T12:00:09.000Z")
+}
+
+func TestHeldEventSaysWhatItWaitsFor(t *testing.T) {
+	t.Parallel()
+	api := clitest.NewAdminAPI(t, map[string]string{
+		"GET " + shopEvents + "/evt_2": `{"eventId":"evt_2","status":"held","replayError":"the event is held until its tenant is resumed"}`,
+	})
+	out, _, _ := program.Run(t, api.Env(), "events", "show", "evt_2", "--tenant", "shop")
+	assert.Contains(t, "the output", out, "A replay is not possible: the event is held until its tenant is resumed.")
 }

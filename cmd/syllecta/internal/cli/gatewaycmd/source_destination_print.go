@@ -19,7 +19,7 @@ func destinationTable(t *cli.Terminal, list []types.Destination) table.Writer {
 	w := t.NewTable("DESTINATION", "STATE", "DELIVERIES", "QUEUED", "EVENT TYPES", "URL")
 	for i := range list {
 		x := list[i].AsSource()
-		r := cli.Row(list[i].Name, "", "", strconv.FormatInt(x.Delivery.Queued, 10), takenText(x), x.CallbackURL)
+		r := cli.Row(list[i].Name, "", "", queuedText(x), takenText(x), x.CallbackURL)
 		if x.CallbackURL == fsm.ListenerURL {
 			r[5] = listenersText(x)
 		}
@@ -65,7 +65,8 @@ func reportDestination(f *cli.TenantFlags, d *types.Destination, err error) erro
 		basics := [][2]string{
 			{"destination", d.Name}, {"state", stateWithReason(x)}, {"url", urlText(x)}, {"event types", patternsText(x)},
 		}
-		lines := slices.Concat(basics, filterLines(x), attemptLines(x), timeLines(x), deliveryLines(f, &x.Delivery), roomLines(x.Room))
+		lines := slices.Concat(basics, filterLines(x), attemptLines(x), timeLines(x),
+			[][2]string{deliveriesLine(x)}, deliveryLines(f, &x.Delivery), roomLines(x.Room))
 		lines = append(lines, stuckSummary(f, "stuck", d.Delivery.Stuck)...)
 		for _, line := range lines {
 			w.AppendRow(cli.Row(line[0], line[1]))
@@ -81,40 +82,68 @@ func reportDestination(f *cli.TenantFlags, d *types.Destination, err error) erro
 }
 
 // describeDeliveries summarises the deliveries to all destinations of a source, in a few words and a colour. If the source
-// has several destinations, the summary names those that fail.
+// has several destinations, the summary names those that fail, or else those whose state is unknown.
 func describeDeliveries(x *types.Source) (summary string, colour text.Color) {
 	if len(x.Destinations) == 0 {
-		summary, colour = describeDelivery(&x.Delivery)
-		delivers := x.CallbackURL != "" && x.Enabled
-		if summary == "ok" && !delivers {
-			summary = "none"
-		}
-		return summary, colour
+		return describeDestination(x)
 	}
 
-	summary = "none"
-	colour = text.Reset
+	namesByState := make(map[string][]string)
 	var failing []string
-	onlyStuck := true
 	for i := range x.Destinations {
-		state, stateColour := describeDeliveries(x.Destinations[i].AsSource())
-		if stateColour != text.Reset {
-			failing = append(failing, x.Destinations[i].Name)
-			onlyStuck = onlyStuck && state == partlyStuck
+		name := x.Destinations[i].Name
+		state, stateColour := describeDestination(x.Destinations[i].AsSource())
+		namesByState[state] = append(namesByState[state], name)
+		if stateColour == text.Reset {
+			continue
 		}
-		// Keep the worst state. Red outranks yellow, which outranks "ok", which outranks "none".
-		replacesHarmless := colour == text.Reset && state != "none"
-		if stateColour == text.FgRed || replacesHarmless {
+		failing = append(failing, name)
+		if colour != text.FgRed { // red outranks yellow
 			summary = state
 			colour = stateColour
 		}
 	}
 
-	if len(failing) > 1 && !onlyStuck {
-		summary = "failing"
+	unknown := namesByState[deliveriesUnknown]
+	switch {
+	case namesByState[deliveriesHeld] != nil: // the cause holds all destinations of the tenant
+		return deliveriesHeld, text.FgYellow
+	case failing != nil:
+		if len(failing) > 1 {
+			summary = commonState(len(failing), namesByState)
+		}
+		return summary + ": " + strings.Join(failing, ", "), colour
+	case unknown != nil && namesByState[deliveriesOK] != nil:
+		return deliveriesUnknown + ": " + strings.Join(unknown, ", "), text.Reset
+	case unknown != nil:
+		return deliveriesUnknown, text.Reset
+	case namesByState[deliveriesOK] != nil:
+		return deliveriesOK, text.Reset
 	}
-	if len(failing) > 0 {
-		summary += ": " + strings.Join(failing, ", ")
+	return deliveriesNone, text.Reset
+}
+
+// commonState returns one state for several destinations that need attention.
+func commonState(destinations int, namesByState map[string][]string) string {
+	stuck := len(namesByState[partlyStuck])
+	switch destinations {
+	case stuck:
+		return partlyStuck
+	case stuck + len(namesByState[deliveriesRetrying]):
+		return deliveriesRetrying
 	}
-	return summary, colour
+	return "failing"
+}
+
+// describeDestination is describeDeliveries for a single destination.
+func describeDestination(x *types.Source) (state string, colour text.Color) {
+	delivers := x.CallbackURL != "" && x.Enabled
+	if delivers && x.Delivery.Held {
+		return deliveriesHeld, text.FgYellow
+	}
+	state, colour = describeDelivery(&x.Delivery)
+	if colour == text.Reset && !delivers {
+		state = deliveriesNone
+	}
+	return state, colour
 }

@@ -13,7 +13,8 @@ import (
 func TestDestinationVerbs(t *testing.T) {
 	t.Parallel()
 	const (
-		first   = `{"name":"default","callbackUrl":"https://shop.example/in","enabled":true,"delivery":{"breaker":"closed","queued":1}}`
+		first = `{"name":"default","callbackUrl":"https://shop.example/in","enabled":true,` +
+			`"delivery":{"breaker":"closed","queued":1,"lastSuccessAt":"2026-11-23T11:00:00.000Z"}}`
 		billing = `{"name":"billing","callbackUrl":"https://b.example/","eventTypes":["invoice.*","refund.*"],"enabled":true,` +
 			`"delivery":{"breaker":"open","queued":7,"lastFailure":{"statusCode":503}}`
 		crm     = `{"name":"crm","callbackUrl":"https://c.example/","delivery":{"breaker":"closed"}}`

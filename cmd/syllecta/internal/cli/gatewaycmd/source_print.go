@@ -36,7 +36,7 @@ func printSources(t *cli.Terminal, list []listedSource, allTenants bool) error {
 			to = cli.Count(n, "destination")
 		}
 		r := cli.Row(list[i].Tenant, x.ID, sourceTitle(x), "", "",
-			strconv.FormatInt(x.Queued(), 10), strconv.Itoa(len(x.Secrets)), to, x.IngressPath)
+			queuedText(x), strconv.Itoa(len(x.Secrets)), to, x.IngressPath)
 		r[3], r[4] = stateCells(t, x)
 		w.AppendRow(r)
 	}
@@ -143,7 +143,7 @@ func printSourceWith(f *cli.TenantFlags, x *types.Source, describeSecret func(*t
 		}
 		lines = append(lines, filterLines(x)...)
 		lines = slices.Concat(lines, shared, attemptLines(x), timeLines(x), intakeLines(f, x),
-			deliveryLines(f, &x.Delivery), roomLines(x.Room))
+			[][2]string{deliveriesLine(x)}, deliveryLines(f, &x.Delivery), roomLines(x.Room))
 	}
 	for _, line := range slices.Concat(lines, stuckLines(f, x)) {
 		w.AppendRow(cli.Row(line[0], line[1]))
@@ -166,7 +166,7 @@ func attemptLines(x *types.Source) [][2]string {
 		{"deliveries per second", cli.LimitOr(x.MaxPerSecond, "no limit (default)")},
 	}
 	if x.Resigns {
-		lines = append(lines, [2]string{"provider's signature", "re-signed for each attempt"})
+		lines = append(lines, [2]string{"provider's signature", resignText(x)})
 	}
 	return append(lines, headerLines(x.HeaderNames, x.TimeoutSeconds)...)
 }
@@ -210,20 +210,64 @@ func retryText(x *types.Source) string {
 	return types.Exactly(x.RetryDelaysSeconds...)
 }
 
-// partlyStuck is the state of a destination that accepts events, while some keep failing.
-const partlyStuck = "partly stuck"
+// These are states of a destination's deliveries.
+const (
+	deliveriesOK = "ok"
+	// partlyStuck is the state of a destination that accepts events, while some keep failing.
+	partlyStuck = "partly stuck"
+	// deliveriesRetrying means that events wait for a retry, and that the leader has seen no success.
+	deliveriesRetrying = "retrying"
+	// deliveriesUnknown means that the leader reports no outcome. A new leader knows nothing about earlier successes.
+	deliveriesUnknown = "unknown"
+	deliveriesHeld    = "held"
+	deliveriesNone    = "none"
+)
 
 // describeDelivery returns the state of the deliveries in a few words for a table, with its colour.
 func describeDelivery(d *types.SourceDelivery) (words string, colour text.Color) {
+	succeeded := !d.LastSuccessAt.IsZero()
+	// A first attempt is due at once, so only a retry can lie ahead. The margin allows for the difference of two clocks.
+	awaitsRetry := time.Until(d.NextAttemptAt.Time) > time.Second
 	switch {
 	case d.Breaker != "closed":
 		return "breaker " + d.Breaker, text.FgRed
 	case !d.FailingSince.IsZero():
 		return "failing", text.FgYellow
-	case d.Stuck != nil:
+	case succeeded && d.Stuck != nil:
 		return partlyStuck, text.FgYellow
+	case succeeded:
+		return deliveriesOK, text.Reset
+	case d.Stuck != nil || awaitsRetry:
+		return deliveriesRetrying, text.FgYellow
 	}
-	return "ok", text.Reset
+	return deliveriesUnknown, text.Reset
+}
+
+// deliveriesLine returns the table row with the state of one destination's deliveries. It has space to explain the word.
+func deliveriesLine(x *types.Source) [2]string {
+	state, _ := describeDeliveries(x)
+	switch state {
+	case deliveriesOK:
+		state += ": last success at " + x.Delivery.LastSuccessAt.String()
+	case deliveriesUnknown:
+		state += ": the current leader reports no success and no failure"
+	case deliveriesHeld:
+		state += ": the tenant is suspended, or all deliveries are held"
+	}
+	return [2]string{"deliveries", state}
+}
+
+// queuedText returns the number of events that wait for a source's destinations, and says how many of them are held.
+func queuedText(x *types.Source) string {
+	queued := strconv.FormatInt(x.Queued(), 10)
+	switch held := x.Held(); held {
+	case 0:
+		return queued
+	case x.Queued():
+		return queued + " (held)"
+	default:
+		return fmt.Sprintf("%s (%d held)", queued, held)
+	}
 }
 
 // intakeLines returns table rows about the webhooks that the source has accepted and refused, with warnings and next steps.
@@ -318,7 +362,7 @@ func roomLines(r *types.SourceRoom) [][2]string {
 // deliveryLines returns table rows with the detailed state of a destination's deliveries.
 func deliveryLines(f *cli.TenantFlags, d *types.SourceDelivery) [][2]string {
 	lines := [][2]string{{"breaker", d.Breaker}}
-	if !d.PausedUntil.IsZero() {
+	if !d.PausedUntil.IsZero() && !d.Held {
 		lines = append(lines,
 			[2]string{"paused until", d.PausedUntil.String() + ", by " + d.PausedBy},
 			[2]string{"", "to resume now, run: " + f.WithTenant("events replay --status queued")})
@@ -337,5 +381,13 @@ func deliveryLines(f *cli.TenantFlags, d *types.SourceDelivery) [][2]string {
 	if !d.NextAttemptAt.IsZero() {
 		queued += ", next attempt at " + d.NextAttemptAt.String()
 	}
-	return append(lines, [2]string{"attempts in flight", strconv.Itoa(d.InFlight)}, [2]string{"events queued", queued})
+	label := "events queued"
+	if d.Held {
+		label = "events held"
+	}
+	lines = append(lines, [2]string{"attempts in flight", strconv.Itoa(d.InFlight)}, [2]string{label, queued})
+	if d.Failed > 0 {
+		lines = append(lines, [2]string{"dead letters", strconv.FormatInt(d.Failed, 10)})
+	}
+	return lines
 }

@@ -22,7 +22,8 @@ var (
 		`{"id":"sec_2","hint":"","createdAt":"2026-11-23T11:00:00.000Z"}],"ingressPath":"/v1/t/shop/webhooks/stripe",` +
 		`"ingressUrl":"https://in.example/v1/t/shop/webhooks/stripe",` +
 		`"createdAt":"2026-11-23T10:00:00.000Z","updatedAt":"2026-11-23T11:00:00.000Z",` +
-		`"delivery":{"breaker":"closed","inFlight":2,"queued":3,"nextAttemptAt":"2026-11-23T11:00:01.000Z"}}`)
+		`"delivery":{"breaker":"closed","inFlight":2,"queued":3,"nextAttemptAt":"2026-11-23T11:00:01.000Z",` +
+		`"lastSuccessAt":"2026-11-23T11:00:00.000Z"}}`)
 	githubSource = clitest.FullJSON[types.Source](`{"id":"src_2","provider":"github","name":"ci","callbackUrl":"","enabled":false,"disabledReason":"410 Gone",` +
 		`"raw":true,"options":{"toleranceSeconds":60},"dedupeWindowSeconds":60,"retryDelaysSeconds":[5,300],"maxConcurrency":4,` +
 		`"maxPerSecond":9,"secrets":[],"ingressPath":"/v1/t/shop/webhooks/github?source=ci",` +
@@ -54,6 +55,7 @@ concurrent deliveries  4 (default)
 deliveries per second  no limit (default)
 created                2026-11-23T10:00:00.000Z
 changed                2026-11-23T11:00:00.000Z
+deliveries             ok: last success at 2026-11-23T11:00:00.000Z
 breaker                closed
 attempts in flight     2
 events queued          3, next attempt at 2026-11-23T11:00:01.000Z
@@ -74,6 +76,7 @@ concurrent deliveries    4
 deliveries per second    9
 created                  2026-11-23T10:00:00.000Z
 changed                  2026-11-23T10:00:00.000Z
+deliveries               breaker open
 breaker                  open
 nothing delivered since  2026-11-23T10:01:00.000Z
 last attempt             status 503 at 2026-11-23T10:02:00.000Z
@@ -356,7 +359,7 @@ func TestDeliveriesInWords(t *testing.T) {
 		colour   text.Color
 		failure  string
 	}{
-		{types.SourceDelivery{Breaker: "closed"}, "ok", text.Reset, ""},
+		{types.SourceDelivery{Breaker: "closed", LastSuccessAt: since}, "ok", text.Reset, ""},
 		{types.SourceDelivery{Breaker: "closed", FailingSince: since, LastFailure: &types.Attempt{At: since, StatusCode: 404}},
 			"failing", text.FgYellow, "status 404" + at},
 		{types.SourceDelivery{Breaker: "half_open", FailingSince: since, LastFailure: &types.Attempt{At: since, Error: "no answer in time"}},
