@@ -64,7 +64,7 @@ func TestTableOfDestinations(t *testing.T) {
 	}
 	b, writer := apitest.SignedIn(t, g.Server, g.Key), apitest.SignedIn(t, g.Server, g.Node.AddKey("key_w", fsm.ScopeWebhooksWrite, 0))
 	for _, b := range []*apitest.Browser{b, writer} {
-		wantText(b, stripePage, "Delivering 1 0 0 billing", "Delivering 0 1 1 events", "Delivering 0 0 2 Add a destination", "!Replay", "!Room")
+		wantText(b, stripePage, "Delivering 1 0 0 billing", "Ready 1 failed 0 1 1 events", "Ready 0 0 2 Add a destination", "!Replay", "!Room")
 	}
 	if n := strings.Count(b.Send("GET", stripePage, nil).Body.String(), `id="to-events"`); n != 1 {
 		t.Errorf("%d elements have the id of the navigation's link", n)

@@ -103,13 +103,15 @@ func askToReplay(ctx context.Context, v *visit) (page, error) {
 	switch {
 	case replay.ToDestination != "":
 		q.Title, q.Text, q.Verb = v.askReplayTo(found, &replay)
-		return survey.complete(v, q), nil
 	case status == "queued":
 		q.Title, q.Text, q.Verb = askRetry(found, l.routeName())
 	default:
 		q.Title, q.Text, q.Verb = askReplay(found, strings.ToLower(eventStates[status].Word), l.routeName())
 	}
-	if replay.Cursor != "" && q.Verb != "" {
+	if v.Suspended() && q.Verb != "" {
+		q.Text += " The events are held until the tenant is resumed."
+	}
+	if replay.ToDestination == "" && replay.Cursor != "" && q.Verb != "" {
 		q.Title = "Replay the remaining events?"
 		q.Verb = "Replay the remaining events"
 	}

@@ -36,10 +36,15 @@ func removeResignSecret(v *visit, s *openSource) *sourceAction {
 	if !s.Resigns {
 		return nil
 	}
-	return &sourceAction{question{
+	q := question{
 		Title: "Stop re-signing?", Verb: "Remove secret", Bad: true, Shown: s.settingsDigest(),
 		Text: "Deliveries will include the provider’s original signature, which can fail verification on a late retry or a replay.",
-	}, func(ctx context.Context) (page, error) {
+	}
+	if s.SkipsResigning() {
+		q.Title = "Remove the re-signing secret?"
+		q.Text = "The secret is not in use, so deliveries will not change."
+	}
+	return &sourceAction{q, func(ctx context.Context) (page, error) {
 		return v.updateSource(ctx, types.SourceSettings{ResignSecret: new("")})
 	}}
 }
