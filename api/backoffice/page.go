@@ -552,6 +552,8 @@ type question struct {
 	Bad  bool
 	// Back is the page from which the visitor came.
 	Back string
+	// Links lead to what the visitor can do first, or instead.
+	Links []choice
 	// Inputs are the fields of the form.
 	Inputs []input
 	// Settings are the stored values of the Inputs, if the form edits settings. See edits.go.
