@@ -400,7 +400,7 @@ func printPart(t *cli.Terminal, w table.Writer) error {
 // payload or the reason why the payload is not shown.
 func payloadText(e *types.Event) string {
 	if e.Erased {
-		return "\nThe event was erased. It cannot be delivered again, and the provider's resend is a duplicate.\n"
+		return "\nThe event was erased. It cannot be delivered again.\n"
 	}
 	var parts []string
 	if e.Unmatched {
