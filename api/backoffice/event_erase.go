@@ -15,7 +15,10 @@ func askToErase(ctx context.Context, v *visit) (page, error) {
 	q := question{Title: "Erase this event?", Verb: "Erase event", Bad: true, Back: v.backTo(e.EventID)}
 	q.Text = "This deletes its payload, headers, responses and the provider's id, " +
 		"including the copies for other destinations and any allowed resend. " +
-		"The event can never be delivered again, and a resend by the provider is still dropped as a duplicate."
+		"The event can never be delivered again. " +
+		"If the provider resends it, the resend is dropped only if it counts as a duplicate. " +
+		"Otherwise it is stored and delivered as a new event. For example, that happens after the dedupe window, " +
+		"with dedupe off, and by default for a generic event without an id."
 
 	plan, err := v.api.EraseEvents(ctx, types.EventErasure{EventIDs: []string{e.EventID}, DryRun: true})
 	if err != nil {

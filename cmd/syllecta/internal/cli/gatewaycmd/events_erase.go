@@ -32,7 +32,11 @@ func newEventsErase(f *cli.TenantFlags) *cobra.Command {
 		Short: "Permanently delete the payloads of events",
 		Long: `Permanently delete the payloads, headers and responses of events, including their copies for other
 destinations. The provider's id is replaced, because it may contain personal data. An erased event
-is never delivered again. If the provider resends it, the resend is still dropped as a duplicate.
+is never delivered again.
+
+If the provider resends the event, the resend is dropped only if it counts as a duplicate. Otherwise
+it is stored and delivered as a new event. For example, that happens after the dedupe window, with
+"--dedupe off", and by default for a generic event without an id.
 
 Specify events by ID, or select them with the filter flags. To select all events, use "--type '*'".
 The command asks for confirmation unless you pass --yes. If it is interrupted, run it again.`,
