@@ -16,8 +16,15 @@ func addSecret(v *visit, s *openSource) *sourceAction {
 		Title: "Add a secret to " + s.Title, Text: s.From.Title + ": " + s.From.SecretPlace + ".", Verb: "Add secret",
 		Inputs: []input{{Name: "secret", Label: s.From.SecretName, Hint: s.From.SecretHint, Required: true}},
 	}, func(ctx context.Context) (page, error) {
-		_, err := v.api.AddSourceSecret(ctx, s.ID, types.NewSourceSecret{Secret: v.typed("secret")})
-		return redirect(s.Path), err
+		secret, err := v.api.AddSourceSecret(ctx, s.ID, types.NewSourceSecret{Secret: v.typed("secret")})
+		if err != nil || !secret.Existed {
+			return redirect(s.Path), err
+		}
+		return question{
+			Title: s.Title + " already has this secret", Back: s.Path,
+			Text: "Nothing was added. The source has had this secret since " + v.clock(secret.CreatedAt) + ". " +
+				"If you are rotating secrets, check that you pasted the new one before you remove any.",
+		}, nil
 	}}
 }
 
@@ -33,6 +40,11 @@ func removeSecret(v *visit, s *openSource) *sourceAction {
 	}
 	if hint := s.Secrets[i].Hint; hint != "" {
 		q.Title = "Remove the secret …" + hint + "?"
+	}
+	if n := len(s.Secrets[i].Copies); n > 0 {
+		q.Text = s.Title + " has " + count(int64(n), "other copy", "other copies") + " of this secret, " +
+			"identical except for any spaces or quotes around it. Webhooks that match a copy are still accepted. " +
+			"To revoke the secret, remove every copy."
 	}
 	if len(s.Secrets) == 1 {
 		q.Text = "This is the only secret. " + s.Title + " will reject all webhooks until you add another."

@@ -35,7 +35,8 @@ func (c *Client) DeleteSource(ctx context.Context, id string) (*types.Done, erro
 	return change[types.Done](ctx, c, http.MethodDelete, c.sourcePath(id), nil)
 }
 
-// AddSourceSecret adds a secret with which the source verifies its provider's webhooks.
+// AddSourceSecret adds a secret with which the source verifies its provider's webhooks. If the source already has that
+// secret, the result describes the existing one, and its field Existed is true.
 func (c *Client) AddSourceSecret(ctx context.Context, id string, secret types.NewSourceSecret) (*types.SourceSecret, error) {
 	return change[types.SourceSecret](ctx, c, http.MethodPost, c.sourcePath(id)+"/secrets", secret)
 }

@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/syllecta/syllecta/api/envelope"
@@ -52,17 +53,78 @@ func sealSecret(key *envelope.DataKey, sourceID, secret string) fsm.SourceSecret
 	}
 }
 
-// secretOf describes a secret for a response, without its value. It decrypts the secret only to see whether the secret
-// deserves a warning. If this node cannot decrypt the secret, secretOf returns the description without a warning.
-func (req *request) secretOf(s *fsm.Source, kept *fsm.SourceSecret) types.SourceSecret {
-	out := types.SourceSecret{ID: kept.PublicID, Hint: kept.Hint, CreatedAt: types.TimeOf(kept.CreatedAtMs)}
+// secretsOf describes a source's secrets for a response, without their values. A secret that this node cannot decrypt is
+// described without a warning and without copies.
+func (req *request) secretsOf(s *fsm.Source) (list []types.SourceSecret) {
+	values := req.readableSecrets(s)
+	for i, kept := range s.Secrets {
+		out := types.SourceSecret{ID: kept.PublicID, Hint: kept.Hint, CreatedAt: types.TimeOf(kept.CreatedAtMs)}
+		if values[i] != "" {
+			out.Warning = webhook.SecretWarning(s.Provider, values[i])
+		}
+		for j, other := range values {
+			if j != i && shareSpelling(values[i], other) {
+				out.Copies = append(out.Copies, s.Secrets[j].PublicID)
+			}
+		}
+		list = append(list, out)
+	}
+	return list
+}
+
+// readableSecrets is like openSecrets, but returns "" for each secret that this node cannot decrypt.
+func (req *request) readableSecrets(s *fsm.Source) []string {
+	if len(s.Secrets) == 0 {
+		return nil
+	}
+	values := make([]string, len(s.Secrets))
 	t := req.Node().Directory().Tenant(s.Tenant)
-	if key, err := req.api.Vault.DataKey(t.PublicID, []byte(t.DataKey)); err == nil {
+	key, err := req.api.Vault.DataKey(t.PublicID, []byte(t.DataKey))
+	if err != nil {
+		return values
+	}
+	for i, kept := range s.Secrets {
 		if plain, err := key.Open(purpose.Secret(s.PublicID), kept.Sealed); err == nil {
-			out.Warning = webhook.SecretWarning(s.Provider, string(plain))
+			values[i] = string(plain)
 		}
 	}
-	return out
+	return values
+}
+
+// spellingsOf returns the values that webhook.Accept tries for a secret: the secret as given, and without the spaces and
+// quotes around it.
+func spellingsOf(secret string) []string {
+	all := []string{secret, input.Trim(secret), input.Value(secret)}
+	return slices.DeleteFunc(all, func(spelling string) bool { return spelling == "" })
+}
+
+// shareSpelling reports whether a webhook exists that both secrets verify.
+func shareSpelling(a, b string) bool {
+	others := spellingsOf(b)
+	return slices.ContainsFunc(spellingsOf(a), func(spelling string) bool { return containsSecret(others, spelling) })
+}
+
+// indexOfSecret returns the index of the first stored secret that verifies every webhook that secret verifies, or -1.
+//
+// So a stored secret in quotes stands in for the bare one, but not the other way around: the quotes may be part of the
+// provider's secret, and then the bare one verifies none of its webhooks.
+func indexOfSecret(stored []string, secret string) int {
+	needed := spellingsOf(secret)
+	return slices.IndexFunc(stored, func(candidate string) bool {
+		tried := spellingsOf(candidate)
+		isMissing := func(spelling string) bool { return !containsSecret(tried, spelling) }
+		return !slices.ContainsFunc(needed, isMissing)
+	})
+}
+
+// distinctSecrets returns the secrets that a source would have if they were added one after the other.
+func distinctSecrets(secrets []string) (distinct []string) {
+	for _, secret := range secrets {
+		if indexOfSecret(distinct, secret) < 0 {
+			distinct = append(distinct, secret)
+		}
+	}
+	return distinct
 }
 
 const hintChars = 4

@@ -81,6 +81,7 @@ func TestOutcomes(t *testing.T) {
 		{"GET", sources + "/src_stripe_default", "", "source"},
 		{"PATCH", sources + "/src_stripe_default", `{"raw":true}`, "source_updated"},
 		{"POST", sources + "/src_stripe_default/secrets", `{"secret":"x"}`, "source_secret_added"},
+		{"POST", sources + "/src_stripe_default/secrets", `{"secret":"x"}`, "source_secret_existed"},
 		{"DELETE", sources + "/src_stripe_default/secrets/sec_0", "", "source_secret_removed"},
 		{"POST", sources + "/src_stripe_default/signing-secret", "", "signing_secret_rolled"},
 		{"POST", destinations, `{"name":"crm","callbackUrl":"https://crm.example"}`, "destination_created"},

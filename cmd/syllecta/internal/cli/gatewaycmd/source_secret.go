@@ -106,7 +106,10 @@ func newSourceSecretAdd(f *cli.TenantFlags) *cobra.Command {
 		Use:   "add SOURCE",
 		Short: "Add a provider secret to a source",
 		Long: `Add a provider secret to a source, from a file or standard input. The source immediately accepts
-webhooks that are signed with it.`,
+webhooks that are signed with it.
+
+If the source already has the secret, the command adds nothing, and prints the existing secret's ID.
+When you rotate a secret, do not remove the old ID if the command prints the same ID.`,
 		Example: `  syllecta source secret add stripe --tenant shop --secret-file new-whsec
   syllecta source secret add stripe --tenant shop --json < new-whsec`,
 		Args:              cobra.ExactArgs(1),
@@ -124,6 +127,9 @@ webhooks that are signed with it.`,
 				warnOfSecrets(f.Term, *added)
 			}
 			return f.Print(added, err, func() error {
+				if added.Existed {
+					return f.Term.Say("%s already has this secret as %s (%s); nothing was added", args[0], added.ID, endingOf(added))
+				}
 				return f.Term.Say("secret %s (%s) was added to %s", added.ID, endingOf(added), args[0])
 			})
 		})(cmd, args)
@@ -146,15 +152,39 @@ func newSourceSecretRemove(f *cli.TenantFlags) *cobra.Command {
 		Use:   "remove SOURCE SECRETID",
 		Short: "Remove a provider secret from a source",
 		Long: `Remove a provider secret from a source. The change takes effect immediately on all nodes. A source
-that has no secrets rejects all webhooks.`,
+that has no secrets rejects all webhooks.
+
+If the source has another copy of the secret, it keeps accepting webhooks that match that copy, and
+the command prints a warning.`,
 		Example: `  syllecta source secret remove stripe sec_2Qx… --tenant shop
   syllecta source secret remove stripe sec_2Qx… --tenant shop --json`,
 		Args:              cobra.ExactArgs(2),
 		ValidArgsFunction: completeSourceSecrets(f),
 		RunE: asSource(f, func(ctx context.Context, c *client.Client, id string, args []string) error {
+			before, err := c.Source(ctx, id, types.SourceQuery{})
+			if err != nil {
+				return f.WithHint(err)
+			}
 			done, err := c.RemoveSourceSecret(ctx, id, args[1])
+			if err == nil {
+				warnOfCopies(f, before, args[0], args[1])
+			}
 			return f.Print(done, err, func() error { return f.Term.Say("secret %s was removed from %s", args[1], args[0]) })
 		}),
+	}
+}
+
+// warnOfCopies names the remaining copies of a removed secret. before is the source before the removal, and named is the
+// user's name for that source.
+func warnOfCopies(f *cli.TenantFlags, before *types.Source, named, removedID string) {
+	i := slices.IndexFunc(before.Secrets, func(s types.SourceSecret) bool { return s.ID == removedID })
+	if i < 0 {
+		return
+	}
+	for _, id := range before.Secrets[i].Copies {
+		remove := f.WithTenant("syllecta source secret remove " + cli.ShellWord(named) + " " + id)
+		warning := "the source still accepts this secret through the copy " + id + "; remove it with: " + remove
+		fmt.Fprintf(f.Term.Err, "syllecta: warning: %s\n", cli.Printable(warning))
 	}
 }
 
