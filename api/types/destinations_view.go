@@ -46,6 +46,17 @@ func (s *Source) Held() (n int64) {
 	return n
 }
 
+// Failed returns the number of dead letters of all destinations of the source.
+func (s *Source) Failed() (n int64) {
+	if len(s.Destinations) == 0 {
+		return s.Delivery.Failed
+	}
+	for i := range s.Destinations {
+		n += s.Destinations[i].Delivery.Failed
+	}
+	return n
+}
+
 // NotResigned begins the ResignWarning of a destination whose `resignSecret` is not used.
 const NotResigned = "attempts are not re-signed"
 

@@ -146,7 +146,7 @@ func sampleArguments(cmd *cobra.Command) (args string) {
 
 func TestWhenACommandAsksForTheTenant(t *testing.T) {
 	t.Parallel()
-	const remove = "source delete src_1"
+	const remove = "source destination remove src_1 crm"
 	const erase = "record erase orders --all"
 	keyFile := clitest.WriteFile(t, clitest.APIKey, 0o600)
 	for name, c := range map[string]struct {

@@ -126,7 +126,7 @@ func TestEveryPage(t *testing.T) {
 	visit("source", demo+"/sources/"+source, "Signing secret")
 	b.click("Change settings")
 	check("source-settings", "Cancel")
-	visit("source-delete", demo+"/sources/"+source+"/delete", "Cancel")
+	visit("source-delete", demo+"/sources/"+source+"/delete", "cannot be deleted yet")
 	refusing, repeating := addIntake(t, d, destination.URL)
 	visit("source-refusing", demo+"/sources/"+refusing, "the signature matches no secret")
 	visit("source-mismatch", demo+"/sources/"+addMismatch(t, d, destination.URL), "set hmac.prefix")

@@ -159,8 +159,9 @@ func newDestinationRemove(f *cli.TenantFlags) *cobra.Command {
 	cmd := destinationVerb(f, "remove", "Remove a destination", "")
 	cmd.Long = `Remove a destination. You can still view its past events afterward.
 
-If the destination has undelivered events, as it usually does while it is receiving traffic, you
-must pass --force. The "default" destination can only be removed together with its source.`
+If the destination has queued, held or failed events, as it usually does while it is receiving
+traffic, you must pass --force. Those events are then never delivered to it. The "default"
+destination can only be removed together with its source.`
 	force := cmd.Flags().Bool("force", false, "remove the destination even if it has undelivered events, and mark those events as ignored")
 	cmd.RunE = asDestination(f, func(ctx context.Context, c *client.Client, id, name string) error {
 		remove := c.DeleteDestination

@@ -204,9 +204,11 @@ func TestSourceVerbs(t *testing.T) {
 		{"source disable github/ci --tenant shop --json", []string{listShop,
 			"PATCH " + shopSources + `/src_2 {"enabled":false}`}, githubSource + "\n", "", cli.ExitOK},
 
-		{"source delete stripe --tenant shop", []string{listShop, "DELETE " + stripe}, "source stripe was deleted\n", "", cli.ExitOK},
-		{"source delete src_1 --tenant shop --json", []string{"DELETE " + stripe}, `{"ok":true}` + "\n", "", cli.ExitOK},
-		{"source delete src_2 --tenant shop", []string{"DELETE " + shopSources + "/src_2"}, "", "it cannot be (conflict)", cli.ExitConflict},
+		{"source delete stripe --tenant shop", []string{listShop, "GET " + stripe, "DELETE " + stripe},
+			"source stripe was deleted\n", "", cli.ExitOK},
+		{"source delete src_1 --tenant shop --json", []string{"GET " + stripe, "DELETE " + stripe}, `{"ok":true}` + "\n", "", cli.ExitOK},
+		{"source delete src_2 --tenant shop", []string{"GET " + shopSources + "/src_2", "DELETE " + shopSources + "/src_2"},
+			"", "it cannot be (conflict)", cli.ExitConflict},
 
 		{"source secret add stripe --tenant shop --secret-file " + secretFile,
 			[]string{listShop, "POST " + stripe + `/secrets {"secret":"whsec_a"}`},
@@ -214,9 +216,9 @@ func TestSourceVerbs(t *testing.T) {
 		{"source secret add src_2 --tenant shop --secret-file " + secretFile,
 			[]string{"POST " + shopSources + `/src_2/secrets {"secret":"whsec_a"}`}, "", "it cannot be (limit_reached)", cli.ExitConflict},
 		{"source secret add src_1 --tenant shop", nil, "", noSecretIn, cli.ExitUsage},
-		{"source secret remove stripe sec_1 --tenant shop", []string{listShop, "DELETE " + stripe + "/secrets/sec_1"},
+		{"source secret remove stripe sec_1 --tenant shop", []string{listShop, "GET " + stripe, "DELETE " + stripe + "/secrets/sec_1"},
 			"secret sec_1 was removed from stripe\n", "", cli.ExitOK},
-		{"source secret remove src_1 sec_9 --tenant shop", []string{"DELETE " + stripe + "/secrets/sec_9"}, "",
+		{"source secret remove src_1 sec_9 --tenant shop", []string{"GET " + stripe, "DELETE " + stripe + "/secrets/sec_9"}, "",
 			"no such thing (not_found); list the sources with: syllecta source list --tenant shop", cli.ExitNotFound},
 		{"source test stripe --tenant shop", []string{listShop, "POST " + stripe + "/test"},
 			"the test event was accepted; see its attempts with: syllecta events show evt_1 --tenant shop\n" +
