@@ -34,7 +34,7 @@ func (req *request) problemOfQuota(s *fsm.Source, r *fsm.Result) *problem.Proble
 	accepted := "nothing was accepted"
 	if len(dir.Destinations(s)) > 1 {
 		subject = "a destination of"
-		accepted = "other destinations may have the event, but a resend will not duplicate it"
+		accepted = "other destinations may have the event, and drop a resend if it counts as a duplicate"
 		if r.Source != nil {
 			subject = fmt.Sprintf("destination %q of", r.Source.DestinationName())
 		}

@@ -145,7 +145,7 @@ func (r *replayFlags) noteSelection(sum *types.ReplayedEvents) {
 
 // replayedText says how many events are replayed, and why the others are not.
 func (r *replayFlags) replayedText(sum *types.ReplayedEvents) string {
-	otherCauses := "held by their source, or the payload or source was deleted"
+	otherCauses := "their deliveries are held, or the payload or source was deleted"
 	if r.filter.status == "unmatched" || r.filter.status == "ignored" { // ignored events include the unmatched ones
 		otherCauses = "no destination matches, or the payload or source was deleted"
 	}

@@ -173,7 +173,7 @@ func TestEventsReplayMany(t *testing.T) {
 		"dry run, JSON":   {"--dry-run --json", answer("2", "0", "true"), []string{asked}, answer("2", "0", "true") + "\n", "", cli.ExitOK},
 		"none":            {"", answer("0", "0", "true"), []string{asked}, "0 events would be replayed\n", "note: the filters match no delivery_failed event", cli.ExitOK},
 		"some passed over": {"--dry-run", answer("2", "0", `true,"passedOver":3`), []string{asked},
-			"2 events would be replayed; 3 were skipped: held by their source, or the payload or source was deleted\n", "", cli.ExitOK},
+			"2 events would be replayed; 3 were skipped: their deliveries are held, or the payload or source was deleted\n", "", cli.ExitOK},
 		"still unmatched": {"--dry-run --status unmatched", answer("0", "0", `true,"passedOver":3`),
 			[]string{path + ` {"provider":"stripe","status":"unmatched","limit":10000,"dryRun":true}`},
 			"0 events would be replayed; 3 were skipped: no destination matches, or the payload or source was deleted\n", "", cli.ExitOK},
