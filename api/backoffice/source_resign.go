@@ -40,7 +40,7 @@ func removeResignSecret(v *visit, s *openSource) *sourceAction {
 		Title: "Stop re-signing?", Verb: "Remove secret", Bad: true, Shown: s.settingsDigest(),
 		Text: "Deliveries will include the provider’s original signature, which can fail verification on a late retry or a replay.",
 	}
-	if s.SkipsResigning() {
+	if s.ResignSkipped {
 		q.Title = "Remove the re-signing secret?"
 		q.Text = "The secret is not in use, so deliveries will not change."
 	}

@@ -124,7 +124,7 @@ func TestReplayForASuspendedTenantPromisesNoDelivery(t *testing.T) {
 	g.Node.Apply(suspendDemo)
 	wantText(b, eventsPage+"?status=delivery_failed", "Replay all 1")
 	wantText(b, replay, held)
-	b.Submit(replay, "", 200, "1 event is "+held)
+	b.Submit(replay, "", 200, "1 event is held until deliveries resume.")
 	wantText(b, eventsPage, "Queued 0 Held 2 Failed 0")
 }
 
@@ -136,4 +136,7 @@ func TestEventsOfOneDisabledDestinationCountAsHeld(t *testing.T) {
 
 	wantText(b, apitest.SourcePages, "2 (1 held)")
 	wantText(b, eventsPage+"?status=held&destination=billing", "Held 1", "!Replay all")
+	for _, filter := range []string{"", "&provider=stripe", "&source=default", "&provider=stripe&source=default"} {
+		wantText(b, eventsPage+"?status=held"+filter, "Replay all") // the other destination could have events over the plan's limit
+	}
 }

@@ -1,10 +1,6 @@
 package types
 
-import (
-	"strings"
-
-	"github.com/syllecta/syllecta/internal/fields"
-)
+import "github.com/syllecta/syllecta/internal/fields"
 
 // AsSource presents the destination as a source that has only this destination. A program can then show sources and
 // destinations with the same code. The source's field Intake, which describes received webhooks, stays empty.
@@ -56,12 +52,6 @@ func (s *Source) Failed() (n int64) {
 	}
 	return n
 }
-
-// NotResigned begins the ResignWarning of a destination whose `resignSecret` is not used.
-const NotResigned = "attempts are not re-signed"
-
-// SkipsResigning reports whether the source's settings keep its `resignSecret` from being used. ResignWarning then says why.
-func (s *Source) SkipsResigning() bool { return strings.HasPrefix(s.ResignWarning, NotResigned) }
 
 // DisabledDestinations returns the names of the entries of Destinations that are disabled.
 func (s *Source) DisabledDestinations() (names []string) {

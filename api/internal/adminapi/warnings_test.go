@@ -101,7 +101,7 @@ func TestWarningsOnPages(t *testing.T) {
 	const overview = "/backoffice/t/demo"
 	b := apitest.SignedIn(t, n.Server, n.Key)
 	w := b.Send("GET", overview, nil)
-	b.Want(w, 200, "Needs attention", "<b>stripe / default</b> has delivered nothing for 14 min: the destination responded with status 503", "1 event queued", overview+"/sources/src_s",
+	b.Want(w, 200, "Needs attention", "<b>stripe / default</b> has delivered nothing for 14 min: the destination responded with status 503", "1 event waiting", overview+"/sources/src_s",
 		"<b>3 locks</b> lapsed", "oldest 13 min", "<b>80 %</b>", `Records <span class="count" title="3 need attention">3 lapsed<`)
 	// A tenant sees no nodes, and no warning twice.
 	assert.Lacks(t, "the tenant's overview", w.Body.String(), "<b>n3", "nodes healthy", `class="strip"`)

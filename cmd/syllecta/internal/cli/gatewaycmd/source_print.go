@@ -227,7 +227,7 @@ const (
 func describeDelivery(d *types.SourceDelivery) (words string, colour text.Color) {
 	succeeded := !d.LastSuccessAt.IsZero()
 	// A first attempt is due at once, so only a retry can lie ahead. The margin allows for the difference of two clocks.
-	awaitsRetry := time.Until(d.NextAttemptAt.Time) > time.Second
+	awaitsRetry := time.Until(d.NextAttemptAt.Time) > time.Minute
 	switch {
 	case d.Breaker != "closed":
 		return "breaker " + d.Breaker, text.FgRed
@@ -250,7 +250,7 @@ func deliveriesLine(x *types.Source) [2]string {
 	case deliveriesOK:
 		state += ": last success at " + x.Delivery.LastSuccessAt.String()
 	case deliveriesUnknown:
-		state += ": the current leader reports no success and no failure"
+		state += ": no outcome is known since the last election or change of the destination"
 	case deliveriesHeld:
 		state += ": the tenant is suspended, or all deliveries are held"
 	}

@@ -44,13 +44,10 @@ func warnOfResignSecret(t *cli.Terminal, warning string) {
 
 // resignText says whether the attempts of a destination with a secret for re-signing are in fact re-signed.
 func resignText(x *types.Source) string {
-	// A server of 0.17.0 sends no warning, but a source has the field Raw. A destination has neither Raw nor a provider.
+	// A server of 0.17.0 lacks ResignSkipped, but a source has the field Raw. A destination has neither Raw nor a provider.
 	isNormalizedSource := x.Provider != "" && !x.Raw
-	switch {
-	case x.SkipsResigning():
-		return x.ResignWarning
-	case isNormalizedSource:
-		return types.NotResigned + " while the source delivers normalized JSON"
+	if x.ResignSkipped || isNormalizedSource {
+		return "attempts are not re-signed with the current settings"
 	}
 	return "re-signed for each attempt"
 }

@@ -90,7 +90,7 @@ func TestUnusedResignSecretIsShownAsUnused(t *testing.T) {
 	const (
 		resigned = "provider's signature|re-signed for each attempt"
 		unused   = "provider's signature|attempts are not re-signed"
-		warning  = `"resignWarning":"attempts are not re-signed while the source delivers normalized JSON"`
+		warning  = `"resignSkipped":true,"resignWarning":"attempts are not re-signed while the source delivers normalized JSON"`
 	)
 	for _, c := range []struct{ line, fields, want string }{
 		{"source show stripe", `"raw":true`, resigned},
