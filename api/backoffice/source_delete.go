@@ -138,6 +138,9 @@ func (s *openSource) addEventsAtStake(ctx context.Context, v *visit, q *question
 		q.Text = n.sentence() + " Each must be delivered or ignored first."
 		q.Verb = ""
 		q.Inputs = nil
+		if !s.Enabled || s.DisabledDestinations() != nil {
+			q.Text += " A disabled destination receives its events once you enable it."
+		}
 		if n.failed > 0 {
 			s.offerReplay(v, q)
 		}

@@ -43,7 +43,7 @@ func TestDeletingASourceWithUndeliveredEvents(t *testing.T) {
 	b := apitest.SignedIn(t, g.Server, g.Key)
 	const counts = "3 events are not delivered yet: 1 queued, 1 held, 1 failed."
 
-	wantText(b, deleteStripe, "stripe cannot be deleted yet", counts, "!to confirm", "!syllecta events")
+	wantText(b, deleteStripe, "stripe cannot be deleted yet", counts, "once you enable it", "!to confirm", "!syllecta events")
 	wantText(b, linkOn(b, deleteStripe, "Replay failed events"), "Replay 1 failed event")
 
 	t.Log("a key that cannot read events gets the same counts, and commands instead of links")
@@ -66,7 +66,7 @@ func TestDeletingASourceWithEventsBeyondThePlan(t *testing.T) {
 	g.Post(t, apitest.StripeRoute, apitest.StripeEvent("evt_2", "invoice.paid"))
 
 	for _, key := range []string{g.Key, g.Node.AddKey("key_w", fsm.ScopeWebhooksWrite, 0)} {
-		wantText(apitest.SignedIn(t, g.Server, key), deleteStripe, "1 event is not delivered yet: 1 held.", "!to confirm")
+		wantText(apitest.SignedIn(t, g.Server, key), deleteStripe, "1 event is not delivered yet: 1 held.", "!to confirm", "!once you enable it")
 	}
 }
 

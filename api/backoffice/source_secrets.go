@@ -42,9 +42,8 @@ func removeSecret(v *visit, s *openSource) *sourceAction {
 		q.Title = "Remove the secret …" + hint + "?"
 	}
 	if n := len(s.Secrets[i].Copies); n > 0 {
-		q.Text = s.Title + " has " + count(int64(n), "other copy", "other copies") + " of this secret, " +
-			"identical except for any spaces or quotes around it. Webhooks that match a copy are still accepted. " +
-			"To revoke the secret, remove every copy."
+		q.Text = s.Title + " has " + count(int64(n), "other copy", "other copies") + " of this secret. " +
+			"Webhooks that match a copy are still accepted. To revoke the secret, remove every copy."
 	}
 	if len(s.Secrets) == 1 {
 		q.Text = "This is the only secret. " + s.Title + " will reject all webhooks until you add another."

@@ -57,13 +57,14 @@ func sealSecret(key *envelope.DataKey, sourceID, secret string) fsm.SourceSecret
 // described without a warning and without copies.
 func (req *request) secretsOf(s *fsm.Source) (list []types.SourceSecret) {
 	values := req.readableSecrets(s)
+	adapter, _ := sourceToValidate(s) // the options were checked before they were stored
 	for i, kept := range s.Secrets {
 		out := types.SourceSecret{ID: kept.PublicID, Hint: kept.Hint, CreatedAt: types.TimeOf(kept.CreatedAtMs)}
 		if values[i] != "" {
 			out.Warning = webhook.SecretWarning(s.Provider, values[i])
 		}
 		for j, other := range values {
-			if j != i && shareSpelling(values[i], other) {
+			if j != i && adapter.SharesKey(values[i], other) {
 				out.Copies = append(out.Copies, s.Secrets[j].PublicID)
 			}
 		}
@@ -96,12 +97,6 @@ func (req *request) readableSecrets(s *fsm.Source) []string {
 func spellingsOf(secret string) []string {
 	all := []string{secret, input.Trim(secret), input.Value(secret)}
 	return slices.DeleteFunc(all, func(spelling string) bool { return spelling == "" })
-}
-
-// shareSpelling reports whether a webhook exists that both secrets verify.
-func shareSpelling(a, b string) bool {
-	others := spellingsOf(b)
-	return slices.ContainsFunc(spellingsOf(a), func(spelling string) bool { return containsSecret(others, spelling) })
 }
 
 // indexOfSecret returns the index of the first stored secret that verifies every webhook that secret verifies, or -1.

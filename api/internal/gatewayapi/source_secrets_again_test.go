@@ -119,6 +119,12 @@ func TestCopiesOfASecret(t *testing.T) {
 		t.Errorf("copies = %q, want %q", copies, want)
 	}
 
+	t.Log("a new verify token is a new secret, but its app secret verifies the same webhooks")
+	meta := apitest.MakeSource(t, g.Server, g.Key, `{"provider":"meta","secrets":["app|token1"]}`)
+	added := apitest.Ask[types.SourceSecret](t, g, "POST", apitest.SourcesPath+"/"+meta.ID+"/secrets", `{"secret":"app|token2"}`)
+	assert.Equal(t, "existed", added.Existed, false)
+	assert.Equal(t, "copies of the new secret", len(added.Copies), 1)
+
 	t.Log("a key that may only read learns nothing about the values")
 	reader := apitest.AsTenant(g.Node.AddKey("key_r", fsm.ScopeWebhooksRead, 0))
 	w := apitest.Call(t, g.Server, "GET", githubSource, "", reader)

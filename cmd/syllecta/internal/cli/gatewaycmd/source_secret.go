@@ -183,7 +183,7 @@ func warnOfCopies(f *cli.TenantFlags, before *types.Source, named, removedID str
 	}
 	for _, id := range before.Secrets[i].Copies {
 		remove := f.WithTenant("syllecta source secret remove " + cli.ShellWord(named) + " " + id)
-		warning := "the source still accepts this secret through the copy " + id + "; remove it with: " + remove
+		warning := "the source still accepts this secret through the copy " + id + "; if you want to reject its webhooks, also run: " + remove
 		fmt.Fprintf(f.Term.Err, "syllecta: warning: %s\n", cli.Printable(warning))
 	}
 }

@@ -27,7 +27,7 @@ func TestSecretThatTheSourceAlreadyHas(t *testing.T) {
 			Requests: []string{"GET " + source, "DELETE " + source + "/secrets/sec_1"},
 			Out:      "secret sec_1 was removed from src_1\n",
 			ErrText: "warning: the source still accepts this secret through the copy sec_2; " +
-				"remove it with: syllecta source secret remove src_1 sec_2 --tenant shop",
+				"if you want to reject its webhooks, also run: syllecta source secret remove src_1 sec_2 --tenant shop",
 		}, responses)
 	})
 }
