@@ -18,8 +18,8 @@ type overviewPage struct {
 	Says string
 	// Rejected is set if claims or events were rejected in the selected period.
 	Rejected bool
-	// First is set while the tenant has hardly used the API: no replays, no events, no rejections, and fewer than ten
-	// claims, none of which has blocked its key. The page then shows a tutorial instead of the chart.
+	// First is set while the tenant has hardly used the API: no replays, no events, no rejections, no nearly used limit,
+	// and fewer than ten claims, none of which has blocked its key. The page then shows a tutorial instead of the chart.
 	First *firstSteps
 	// Period is the name of the selected period. Unit is the heading of the table's first column.
 	Period, Unit string
@@ -51,7 +51,10 @@ func overview(ctx context.Context, v *visit) (page, error) {
 	}
 
 	hardlyUsed := u.Total.Replays == 0 && u.Total.Events == 0 && u.Total.Rejected == 0 && u.Total.Claims < 10
-	if hardlyUsed && v.warned("keys_blocked").items == 0 {
+	limits := limitsOf(&u.Month)
+	// The warning about a limit links to the section on the plan, which the tutorial lacks.
+	nearLimit := slices.ContainsFunc(limits, func(l limitUse) bool { return l.Much })
+	if hardlyUsed && !nearLimit && v.warned("keys_blocked").items == 0 {
 		v.Live = time.Second
 		first := &firstSteps{Server: v.b.origin(v.r), Claimed: u.Total.Claims > 0, MayAddSource: v.allows("webhooks:write")}
 		return overviewPage{Says: "Claim a key, or receive a webhook.", First: first}, nil
@@ -66,7 +69,7 @@ func overview(ctx context.Context, v *visit) (page, error) {
 	}
 
 	p.Plan = v.Tenant.Plan
-	p.Limits = limitsOf(&u.Month)
+	p.Limits = limits
 	p.ResetsAt = u.Month.ResetsAt.Time
 	var claims, events []int64
 	for _, d := range days {

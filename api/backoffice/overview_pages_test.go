@@ -65,3 +65,27 @@ func TestOverviewReportsRejections(t *testing.T) {
 		b.Want(b.Send("GET", "/backoffice/t/demo", nil), 200, step.want)
 	}
 }
+
+// TestPlanWarningLinksToThePlan uses up a limit with so few claims that the tenant could pass for a newcomer.
+func TestPlanWarningLinksToThePlan(t *testing.T) {
+	t.Parallel()
+	n, key := fakenode.New(t, "n1")
+	s := apitest.NewServer(t, n, nil)
+	s.Config.Now = func() time.Time { return time.UnixMilli(n.NowMs) }
+	admin := apitest.SignedIn(t, s, fakenode.AdminToken)
+	n.Apply(fsm.PutPlan{Plan: fsm.Plan{Name: "tiny", MonthlyClaims: 5}})
+	admin.Submit("/backoffice/tenant/demo/plan?plan=tiny", "", 200)
+
+	b := apitest.SignedIn(t, s, key)
+	for _, step := range []struct {
+		claims int64
+		want   []string
+	}{
+		{3, []string{"Make retries safe with two API calls."}},
+		{1, []string{`/demo#plan"`, `id="plan"`, "80 %"}},
+		{1, []string{`/demo#plan"`, `id="plan"`, "100 %"}},
+	} {
+		n.Apply(fsm.RecordUsage{Counts: []fsm.TenantCount{{Tenant: 1, Meter: fsm.MeterClaims, Count: step.claims}}})
+		b.Want(b.Send("GET", "/backoffice/t/demo", nil), 200, step.want...)
+	}
+}
