@@ -13,6 +13,7 @@ import (
 	"github.com/syllecta/syllecta/api/internal/fakenode"
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/assert"
 )
 
 func TestListRecordsInAnyState(t *testing.T) {
@@ -165,4 +166,17 @@ func TestInvalidCursorNamesTheFieldOfTheList(t *testing.T) {
 	if want := "use the cursor of a list"; !strings.Contains(w.Body.String(), want) {
 		t.Errorf("got %s, want the advice %q", w.Body, want)
 	}
+}
+
+func TestSearchWithoutMatchesSaysWhereCaseMatters(t *testing.T) {
+	t.Parallel()
+	g := apitest.NewGateway(t, nil)
+	sendWebhook(t, g, "evt_abc")
+	b := apitest.SignedIn(t, g.Server, g.Key)
+	const search = apitest.DemoPage + "/search?q="
+	b.Want(b.Send("GET", search+"none", nil), 200, "Keys and event IDs are case-sensitive, but text in payloads and headers is not.")
+
+	page := b.Send("GET", search+"EVT_ABC", nil)
+	b.Want(page, 200, "1 event found.", "Events with this text in the payload")
+	assert.Equal(t, "found by its ID", strings.Contains(page.Body.String(), "Events with this ID prefix"), false)
 }
