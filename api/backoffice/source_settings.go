@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/syllecta/syllecta/api/types"
+	parse "github.com/syllecta/syllecta/internal/input"
 )
 
 func changeDestination(v *visit, s *openSource) *sourceAction {
@@ -32,7 +33,7 @@ func (s *openSource) destinationInputs() []input {
 	if s.Provider != ownProvider {
 		inputs = append(inputs,
 			input{Name: "eventTypes", Label: "Event types", Value: s.Patterns(),
-				Hint: "for example, invoice.*, refund.created; leave empty for all types"},
+				Hint: "separated by commas, such as invoice.*, refund.created; leave empty for all types"},
 			input{Name: "filter", Label: "Filter", Value: s.FilterJSON(),
 				Hint: `for example, {"/data/currency":["eur","usd"]}; leave empty for all events`},
 		)
@@ -42,6 +43,10 @@ func (s *openSource) destinationInputs() []input {
 
 // typedDestination reads the fields of destinationInputs from the posted form.
 func (v *visit) typedDestination() (types.SourceSettings, error) {
+	patterns, err := v.typedPatterns()
+	if err != nil {
+		return types.SourceSettings{}, err
+	}
 	filter, err := v.typedFilter()
 	if err != nil {
 		return types.SourceSettings{}, err
@@ -49,7 +54,7 @@ func (v *visit) typedDestination() (types.SourceSettings, error) {
 	headers, err := v.typedHeaders()
 	settings := types.SourceSettings{
 		CallbackURL: new(v.typed("callbackUrl")),
-		EventTypes:  v.typedPatterns(),
+		EventTypes:  patterns,
 		Filter:      filter,
 		Headers:     headers,
 	}
@@ -156,15 +161,10 @@ func (v *visit) typedSettings() (s types.SourceSettings, err error) {
 }
 
 // typedOptions reads a field with a source's options as JSON.
-func (v *visit) typedOptions(name string) (options *types.SourceOptions, err error) {
-	text := cmp.Or(v.typed(name), "{}")
-	decoder := json.NewDecoder(strings.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&options); err != nil {
-		return nil, badInput(name + ": " + strings.TrimPrefix(err.Error(), "json: "))
-	}
-	if !json.Valid([]byte(text)) { // Decode stops after the first value
-		return nil, badInput(name + ": unexpected text after the closing brace")
+func (v *visit) typedOptions(name string) (*types.SourceOptions, error) {
+	options := new(types.SourceOptions)
+	if err := parse.Object(cmp.Or(v.typed(name), "{}"), options); err != nil {
+		return nil, badInput(name + ": " + err.Error())
 	}
 	return options, nil
 }

@@ -94,7 +94,6 @@ func (v *visit) typedSignatureOptions(stored *types.HMAC) (*types.SourceOptions,
 	if err != nil {
 		return nil, err
 	}
-	options = cmp.Or(options, new(types.SourceOptions))
 	return options, v.addSignature(options, stored)
 }
 

@@ -2,7 +2,7 @@ package gatewaycmd
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -371,8 +371,10 @@ func (m *sourceFlags) addDestinationTo(cmd *cobra.Command) {
 }
 
 func (m *sourceFlags) addEventTypesTo(cmd *cobra.Command) {
-	cmd.Flags().StringSliceVar(&m.eventTypes, "event-types", nil,
-		"deliver only event types that match these `patterns`, such as 'invoice.*,refund.created'; \"\" matches all types")
+	// A StringSlice would remove the quotes that mark a type with a space.
+	cmd.Flags().StringArrayVar(&m.eventTypes, "event-types", nil,
+		"deliver only event types that match these `patterns`, such as 'invoice.*,refund.created'; a type with a space needs "+
+			"its own quotes, as in '\"Order Created\"'; \"\" matches all types")
 }
 
 var dedupeRules = []string{"auto", "id", "content", "off"}
@@ -410,7 +412,9 @@ func (m *sourceFlags) read(t *cli.Terminal, cmd *cobra.Command, to *types.Source
 		}
 	}
 	if cmd.Flags().Changed("event-types") {
-		to.EventTypes = parseEventTypes(m.eventTypes)
+		if to.EventTypes, err = parseEventTypes(m.eventTypes); err != nil {
+			return err
+		}
 	}
 	if cmd.Flags().Changed("retry-delays") {
 		to.RetryDelaysSeconds = make([]int64, len(m.retryDelays))
@@ -426,24 +430,27 @@ func (m *sourceFlags) read(t *cli.Terminal, cmd *cobra.Command, to *types.Source
 // parseOptions parses the JSON of --options. It refuses unknown fields.
 func parseOptions(text string) (*types.SourceOptions, error) {
 	options := new(types.SourceOptions)
-	decoder := json.NewDecoder(strings.NewReader(text))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(options); err != nil {
-		return nil, cli.UsageErrorf("--options: %s", strings.TrimPrefix(err.Error(), "json: "))
+	err := input.Object(text, options)
+	if errors.Is(err, input.ErrNotObject) {
+		return nil, cli.UsageErrorf(`--options: %w such as {"toleranceSeconds":60}`, err)
+	}
+	if err != nil {
+		return nil, cli.UsageErrorf("--options: %w", err)
 	}
 	return options, nil
 }
 
-// parseEventTypes returns the non-empty patterns of --event-types. It never returns nil, because nil would leave the setting
-// unchanged, whereas an empty list selects all types.
-func parseEventTypes(values []string) []string {
-	patterns := []string{}
-	for _, value := range values {
-		if pattern := input.Value(value); pattern != "" {
-			patterns = append(patterns, pattern)
-		}
+// parseEventTypes returns the patterns of --event-types. Without an error it never returns nil, because nil would leave the
+// setting unchanged, whereas an empty list selects all types.
+func parseEventTypes(values []string) ([]string, error) {
+	patterns, err := input.Patterns(strings.Join(values, ","))
+	if errors.Is(err, input.ErrSpaceInPattern) {
+		return nil, cli.UsageErrorf(`--event-types: %w (in a shell, '"Order Created"')`, err)
 	}
-	return patterns
+	if err != nil {
+		return nil, cli.UsageErrorf("--event-types: %w", err)
+	}
+	return patterns, nil
 }
 
 // isWholeSeconds reports whether d is a whole number of seconds from low to high.
@@ -467,10 +474,6 @@ func delaySeconds(text string) (int64, error) {
 
 // check refuses invalid values.
 func (m *sourceFlags) check(cmd *cobra.Command) error {
-	var object map[string]json.RawMessage
-	if cmd.Flags().Changed("options") && (json.Unmarshal([]byte(m.options), &object) != nil || object == nil) {
-		return cli.UsageErrorf("--options: it must be a JSON object such as {\"toleranceSeconds\":60}")
-	}
 	if cmd.Flags().Changed("dedupe") && fsm.DedupeNamed(m.dedupe) == fsm.DedupeUnset {
 		return cli.UsageErrorf("--dedupe: invalid value %q; it must be one of %s",
 			cli.Shorten(m.dedupe), strings.Join(dedupeRules, ", "))
