@@ -41,7 +41,7 @@ func TestSourcePages(t *testing.T) {
 			b.Want(b.Send("GET", add, nil), 200, "Secret key", "pdl_ntfset_", "http://node.example:4000/v1/t/demo/webhooks/paddle<")
 			b.Submit(add, form+"&maxPerSecond=10001", 400, "maxPerSecond", `value="https://shop.example/in"`, "Request <code>")
 			b.Submit(add, form, 200, "<code>whsec_", "Received from", "every 2s")
-			b.Submit(add, form, 409, "already") // as a reload does
+			b.Submit(add, form+"&name=default", 409, "already") // as a reload does
 			b.Want(b.Send("GET", add, nil), 200, "paddle?source=account-2")
 
 			source := func() *fsm.Source { return n.Directory().Sources(1)[0] }
