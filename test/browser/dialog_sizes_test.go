@@ -99,7 +99,7 @@ func dialogCases(b *tab, d *dev, s *shop) (cases []dialogCase) {
 	root := d.Nodes[0].URL + "/backoffice"
 	// ask requests a dialog as a link with hx-get does. The page below the dialog does not matter.
 	ask := func(path string) {
-		b.await(`document.querySelector('dialog:modal')?.remove(), true`)
+		b.await(`document.querySelectorAll('dialog:modal').forEach(d => d.remove()), true`)
 		b.await(fmt.Sprintf(`htmx.ajax('GET', %q, {target: 'body', swap: 'beforeend'}).then(() => true)`, root+path))
 	}
 	b.open(root + "/t/shop/keys")
@@ -211,6 +211,9 @@ func (b *tab) checkScrolling(name string) bool {
 	return true
 }
 
+// topDialog is the dialog that was opened last. A form on a live page shows its error in a second dialog.
+const topDialog = `[...document.querySelectorAll('dialog:modal')].at(-1)`
+
 // comesIntoView turns the mouse wheel over the open `dialog` until the elements that a script selects are uncovered from top to
 // bottom. If wheelPixels is 0, it only waits. A script's scrollIntoView would also scroll what a person cannot.
 func (b *tab) comesIntoView(elements string, wheelPixels float64) bool {
@@ -219,8 +222,8 @@ func (b *tab) comesIntoView(elements string, wheelPixels float64) bool {
 		const shows = (e, r = e.getBoundingClientRect()) => [r.top + 2, r.bottom - 2].every(y => showsAt(e, r.x + r.width / 2, y))
 		const elements = ` + elements + `
 		return elements.length > 0 && elements.every(e => shows(e))
-	})(document.querySelector('dialog:modal'))`
-	const overPadding = `(r => [r.x + 8, r.y + 30])(document.querySelector('dialog:modal').getBoundingClientRect())`
+	})(` + topDialog + `)`
+	const overPadding = `(r => [r.x + 8, r.y + 30])(` + topDialog + `.getBoundingClientRect())`
 
 	return testcluster.Holds(func() bool {
 		if ok, _ := evaluate[bool](b, inView); ok {
