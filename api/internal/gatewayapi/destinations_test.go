@@ -81,8 +81,8 @@ func TestWrongDestinationsAreRefused(t *testing.T) {
 		{"PATCH", all + "/billing", `{"raw":true}`, problem.InvalidField, "raw"},
 		{"PATCH", all + "/none", `{}`, problem.NotFound, "destination"},
 		{"DELETE", all + "/default", "", problem.Conflict, "callbackUrl"},
-		{"DELETE", all + "/billing", "", problem.Conflict, "wait"},
-		{"DELETE", fannedSource, "", problem.Conflict, "wait"},
+		{"DELETE", all + "/billing", "", problem.Conflict, "deliver or ignore"},
+		{"DELETE", fannedSource, "", problem.Conflict, "deliver or ignore"},
 		{"POST", own + "/destinations", another, problem.Conflict, "one destination"},
 		{"PATCH", own, `{"eventTypes":["a"]}`, problem.InvalidField, "eventTypes"},
 	} {

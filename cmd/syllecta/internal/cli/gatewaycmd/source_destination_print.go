@@ -12,6 +12,7 @@ import (
 	"github.com/syllecta/syllecta/api/types"
 	"github.com/syllecta/syllecta/cmd/syllecta/internal/cli"
 	"github.com/syllecta/syllecta/fsm"
+	"github.com/syllecta/syllecta/internal/input"
 )
 
 // destinationTable returns a table with one line for each destination.
@@ -51,7 +52,14 @@ func keyText(key types.ListenerKey) string {
 	return strconv.Quote(key.Name) + " (" + key.ID + ")"
 }
 
-func patternsText(x *types.Source) string { return cmp.Or(strings.Join(x.EventTypes, ","), "all") }
+// patternsText returns the event types as --event-types takes them, so a type with a space has quotes.
+func patternsText(x *types.Source) string {
+	var patterns []string
+	for _, pattern := range x.EventTypes {
+		patterns = append(patterns, input.FormatPatterns([]string{pattern}))
+	}
+	return cmp.Or(strings.Join(patterns, ","), "all")
+}
 
 // reportDestination prints a destination, and its signing secret if the response contains it.
 func reportDestination(f *cli.TenantFlags, d *types.Destination, err error) error {

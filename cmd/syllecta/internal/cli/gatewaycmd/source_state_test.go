@@ -102,3 +102,9 @@ func TestUnusedResignSecretIsShownAsUnused(t *testing.T) {
 		assert.Contains(t, c.line+" with "+c.fields, printedFor(t, `"resigns":true,`+c.fields, c.line), c.want)
 	}
 }
+
+func TestEventTypesAreShownAsTheyAreTyped(t *testing.T) {
+	t.Parallel()
+	out := printedFor(t, `"eventTypes":["invoice.*","Order Created"]`, "source destination show stripe default")
+	assert.Contains(t, "output", out, `event types|invoice.*,"Order Created"`)
+}
