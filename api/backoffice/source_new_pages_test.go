@@ -113,7 +113,7 @@ func TestEventTypesWithSpaces(t *testing.T) {
 	}
 
 	const form = "callbackUrl=https://shop.example/&filter=&eventTypes="
-	b.Submit(dialog, form+"invoice.* refund.*", 400, "Event types: a pattern contains a space; separate patterns with commas")
+	b.Submit(dialog, form+"invoice.* refund.*", 400, "Event types: a pattern contains a space or a semicolon; separate patterns with commas")
 	b.Submit(apitest.SourcePages+source+"/add-destination", "name=b&"+form+"invoice.* refund.*", 400, "a pattern contains a space")
 	assert.Equal(t, "patterns after the error", stored(), "")
 

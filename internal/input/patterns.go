@@ -11,8 +11,8 @@ import (
 const quotes = `"'“”‘’`
 
 var (
-	// ErrSpaceInPattern is the error that [Patterns] returns for a space outside of quotes.
-	ErrSpaceInPattern = errors.New(`a pattern contains a space; separate patterns with commas, as in invoice.*,refund.*, ` +
+	// ErrSpaceInPattern is the error that [Patterns] returns for a space or a semicolon outside of quotes.
+	ErrSpaceInPattern = errors.New(`a pattern contains a space or a semicolon; separate patterns with commas, as in invoice.*,refund.*, ` +
 		`or put a type that contains a space in quotes, as in "Order Created"`)
 	errStrayQuote = errors.New("a pattern has an unmatched quote; separate patterns with commas, and quote each one by itself")
 )
@@ -29,7 +29,7 @@ func Patterns(text string) ([]string, error) {
 		switch {
 		case pattern == "":
 			continue
-		case isQuoted && hasQuotedNeighbors(pattern), !isQuoted && hasSpace(pattern):
+		case isQuoted && hasQuotedNeighbors(pattern), !isQuoted && hasSeparator(pattern):
 			return nil, ErrSpaceInPattern
 		case !isQuoted && hasOuterQuote(pattern):
 			return nil, errStrayQuote
@@ -43,7 +43,7 @@ func Patterns(text string) ([]string, error) {
 func FormatPatterns(patterns []string) string {
 	var items []string
 	for _, pattern := range patterns {
-		if hasSpace(pattern) || hasOuterQuote(pattern) {
+		if hasSeparator(pattern) || hasOuterQuote(pattern) {
 			pattern = `"` + pattern + `"`
 		}
 		items = append(items, pattern)
@@ -51,7 +51,10 @@ func FormatPatterns(patterns []string) string {
 	return strings.Join(items, ", ")
 }
 
-func hasSpace(text string) bool { return strings.ContainsFunc(text, unicode.IsSpace) }
+// hasSeparator reports whether a text has a character that people use between the items of a list.
+func hasSeparator(text string) bool {
+	return strings.ContainsFunc(text, unicode.IsSpace) || strings.Contains(text, ";")
+}
 
 func hasOuterQuote(text string) bool { return strings.Trim(text, quotes) != text }
 

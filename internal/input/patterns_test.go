@@ -18,6 +18,7 @@ func TestPatterns(t *testing.T) {
 		{text: "invoice.*, 'refund.*',", want: []string{"invoice.*", "refund.*"}},
 		{text: `"Order Created", “Order *”,user's`, want: []string{"Order Created", "Order *", "user's"}},
 		{text: "invoice.* refund.*", err: ErrSpaceInPattern},
+		{text: "invoice.*;refund.*", err: ErrSpaceInPattern},
 		{text: "a,invoice.*\u00a0refund.*", err: ErrSpaceInPattern},
 		{text: `"invoice.*" "refund.*"`, err: ErrSpaceInPattern},
 		{text: `"invoice.*" refund.*`, err: ErrSpaceInPattern},
@@ -35,7 +36,7 @@ func TestPatterns(t *testing.T) {
 
 func TestFormattedPatternsAreReadBack(t *testing.T) {
 	t.Parallel()
-	want := []string{"invoice.*", "Order Created", `disk 5"`, `"open`, `say "hi" now`, "users'"}
+	want := []string{"invoice.*", "Order Created", `disk 5"`, `"open`, `say "hi" now`, "users'", "a;b"}
 	got, err := Patterns(FormatPatterns(want))
 	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("got %q and the error %v, want %q", got, err, want)

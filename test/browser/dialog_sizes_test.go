@@ -49,6 +49,9 @@ func TestEveryDialogFitsSmallWindows(t *testing.T) {
 			c.open()
 			b.await(`document.querySelector('dialog:modal') !== null`)
 			seen = append(seen, assert.MustGet(evaluate[[]string](b, identifyDialog))...)
+			if !b.comesIntoView(`[dialog.querySelector('h2')]`, 0) {
+				t.Errorf("%s: the dialog opens with its title out of view", name)
+			}
 			if !b.checkScrolling(name) || c.spoil == "" {
 				continue
 			}
@@ -66,6 +69,21 @@ func TestEveryDialogFitsSmallWindows(t *testing.T) {
 		if !slices.ContainsFunc(seen, dialog.MatchString) {
 			t.Errorf("no dialog matches %s; add it to dialogCases", dialog)
 		}
+	}
+}
+
+// TestDialogFitsWithoutAScript checks a dialog that stands in its page, which is not modal.
+func TestDialogFitsWithoutAScript(t *testing.T) {
+	testcluster.Nightly(t)
+	t.Parallel()
+	b := openTab(t, false)
+	d := startDev(t)
+	b.signIn(d)
+	openShop(t, d)
+	for _, window := range smallWindows {
+		b.do("resizing", chromedp.EmulateViewport(window.width, window.height))
+		b.open(d.Nodes[0].URL + "/backoffice/t/shop/record?scope=orders&key=order-2998&ask=done")
+		b.checkScrolling(fmt.Sprintf("%dx%d", window.width, window.height))
 	}
 }
 
@@ -212,7 +230,7 @@ func (b *tab) checkScrolling(name string) bool {
 }
 
 // topDialog is the dialog that was opened last. A form on a live page shows its error in a second dialog.
-const topDialog = `[...document.querySelectorAll('dialog:modal')].at(-1)`
+const topDialog = `[...document.querySelectorAll('dialog[open]')].at(-1)`
 
 // comesIntoView turns the mouse wheel over the open `dialog` until the elements that a script selects are uncovered from top to
 // bottom. If wheelPixels is 0, it only waits. A script's scrollIntoView would also scroll what a person cannot.

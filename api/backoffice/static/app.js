@@ -31,6 +31,8 @@ function openDialogs() {
   for (const d of document.querySelectorAll('dialog[data-open]:not(:modal)')) {
     d.open = false // it may stand in the page, for browsers without a script
     d.showModal()
+    // In a small window, the focus on Cancel would scroll the title and its warning out of view. An error keeps the focus.
+    if (!$('[role=alert]', d)) d.scrollTop = 0
   }
 }
 openDialogs()

@@ -31,7 +31,7 @@ func TestEventTypesWithSpaces(t *testing.T) {
 func TestErrorsInSourceFlags(t *testing.T) {
 	t.Parallel()
 	for arg, want := range map[string]string{
-		"--event-types=invoice.* refund.*":    "--event-types: a pattern contains a space; separate patterns with commas",
+		"--event-types=invoice.* refund.*":    "--event-types: a pattern contains a space or a semicolon; separate patterns with commas",
 		`--options={"toleranceSeconds":"60"}`: `--options: "toleranceSeconds" is not an integer`,
 		`--options={"toleranceSecond":60}`:    `--options: "toleranceSecond" is not a known field; use "toleranceSeconds"`,
 		`--options={toleranceSeconds:60}`:     "--options: it is not valid JSON at character 2",
