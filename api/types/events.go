@@ -199,8 +199,8 @@ type EventAttempt struct {
 	// Number is the attempt number, starting at 1.
 	Number int64 `json:"number"`
 	Attempt
-	// Answer is the first 512 bytes of the destination's response, if the status was not 2xx. Sensitive values are masked. By
-	// default, the response is stored only for destinations with a public address. It is deleted with the payload.
+	// Answer is the first 512 bytes of the destination's response, if the status was not 2xx. Sensitive values are masked, and without
+	// `webhooks:write`, so is the URL's path. By default, the response is stored only for destinations with a public address. It is deleted with the payload.
 	Answer string `json:"answer,omitzero"`
 	// AnswerWithheld says why the body of an error response was not stored. `allowed_range` means that the destination's address
 	// is in `callback_allow_cidr`, and `keep_private_answers` was disabled. `unknown_address` means that only the outgoing proxy

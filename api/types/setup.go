@@ -128,7 +128,7 @@ type SetupExtra struct {
 
 // SetupChange is a field that differs.
 type SetupChange struct {
-	// Field is the name of the field. For `callbackUrl`, the URL's query string is replaced with `[redacted]` in both values, so
+	// Field is the name of the field. A URL's path and query string are replaced with `[redacted]` in both values, so
 	// they can look identical even though they differ.
 	Field string `json:"field"`
 	// Before is the previous value as JSON. It is omitted for a new object, for a secret, and for a field that was not set.

@@ -126,7 +126,7 @@ func TestSetUpShowsThatAQueryChanges(t *testing.T) {
 			t.Fatalf("%d %s", w.Code, w.Body)
 		}
 	}
-	const shown = `"https://a.example/in?[redacted]"`
+	const shown = `"https://a.example/[redacted]"`
 	if !reflect.DeepEqual(got.Changes, []types.SetupChange{{Field: "callbackUrl", Before: shown, After: shown}}) ||
 		!reflect.DeepEqual(got.Notes, []string{"callbackUrl differs only in a part that is not shown"}) {
 		t.Errorf("%+v", got)
@@ -203,5 +203,17 @@ func TestSetUpAcceptsBothDefaultsOfAKey(t *testing.T) {
 		assert.Equal(t, c.want+": extras without scopes", len(again.Extras), c.extras)
 		keys := n.Directory().Keys(1)
 		assert.Equal(t, "the key's scopes", keys[len(keys)-1].Scopes.String(), c.want)
+	}
+}
+
+func TestSetUpHidesATokenInAPath(t *testing.T) {
+	t.Parallel()
+	n, _ := fakenode.New(t, "n1")
+	s := apitest.NewSourceServer(t, n)
+	for _, token := range []string{"canary1", "canary2&a"} {
+		source := `{"provider":"twilio","callbackUrl":"https://a.example/` + token + `","options":{"notificationUrl":"https://b.example/` + token + `"}}`
+		w := apitest.Call(t, s, "POST", "/v1/admin/setup", `{"tenant":"demo","source":`+source+`}`, apitest.AsAdmin)
+		assert.Contains(t, "plan", w.Body.String(), "https://a.example/[redacted]", "https://b.example/[redacted]")
+		assert.Equal(t, "the plan shows the token", strings.Contains(w.Body.String(), "canary"), false)
 	}
 }

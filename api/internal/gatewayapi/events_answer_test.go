@@ -15,10 +15,11 @@ import (
 func TestAnswerShowsTheURLOnlyToThoseWhoMaySeeIt(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ url, answer, forReaders string }{
-		{"https://shop.example/hooks/canary", "Cannot POST /hooks/canary", "Cannot POST /[redacted]"},
-		{"https://shop.example/hooks/canary/", "Location: https://shop.example/hooks/canary", "Location: https://shop.example/[redacted]"},
-		{"https://shop.example/hooks/can%20ary", "no /hooks/can%20ary", "no /[redacted]"},
-		{"https://shop.example/in?t=canary123", "no /in?t=canary123", "no /in?[redacted]"},
+		{"https://shop.example/hooks/canary123", "Cannot POST /hooks/canary123", "Cannot POST /hooks/[redacted]"},
+		{"https://shop.example/hooks/canary123", "Cannot POST /hook/canary123", "Cannot POST /hook/[redacted]"}, // an earlier URL
+		{"https://shop.example/canary123/", "Location: https://shop.example/canary123", "Location: https://shop.example/[redacted]"},
+		{"https://shop.example/hooks/can%20ary", `no \/hooks\/can%20ary`, `no \/hooks\/[redacted]`},
+		{"https://shop.example/in?a=1&t=canary123", "no /in?a=1&amp;t=canary123", "no /in?a=1&amp;t=[redacted]"},
 		{"https://shop.example/in", "see /index.html", "see /index.html"},
 		{"https://shop.example/", "see /index.html", "see /index.html"},
 	} {

@@ -269,30 +269,39 @@ func (req *request) compareSettings(s *sourceSetup) *problem.Problem {
 	}
 
 	s.changes = setup.Differences(settingsOf(s.before), settingsOf(next))
-	if i := slices.IndexFunc(s.changes, func(c types.SetupChange) bool { return c.Field == "callbackUrl" }); i >= 0 {
+	for i := range s.changes {
 		c := &s.changes[i]
-		c.Before = maskedURL(s.before.CallbackURL)
-		c.After = maskedURL(next.CallbackURL)
+		c.Before = maskURLs(c.Before, s.before)
+		c.After = maskURLs(c.After, next)
 		if c.Before == c.After {
-			s.notes = append(s.notes, "callbackUrl differs only in a part that is not shown")
+			s.notes = append(s.notes, c.Field+" differs only in a part that is not shown")
 		}
 	}
 	return nil
 }
 
-// maskedURL returns a URL as a JSON string. It masks the query and the user info, which may be secrets. It does not show a
-// hash of the masked parts either, because a reader could use a hash to check guesses at the secrets.
-func maskedURL(raw string) string {
-	text := redact.Redacted
-	if u, err := url.Parse(raw); err == nil {
-		if u.User != nil {
-			u.User = url.User("redacted")
-		}
-		if u.RawQuery != "" {
-			u.RawQuery = redact.Redacted
-		}
-		text = u.String()
+// maskURLs masks a source's URLs in the JSON of one of its settings, because a plan often ends up in the log of a pipeline.
+func maskURLs(setting string, s *fsm.Source) string {
+	for _, raw := range [...]string{s.CallbackURL, optionsOf(s).NotificationURL} {
+		setting = strings.ReplaceAll(setting, quotedJSON(raw), quotedJSON(maskedURL(raw)))
 	}
+	return setting
+}
+
+// maskedURL masks the path and the query of a URL, which may be secrets. It does not show a hash of them either, because a
+// reader could use a hash to check guesses at the secrets.
+func maskedURL(raw string) string {
+	u, err := url.Parse(raw)
+	switch {
+	case err != nil:
+		return redact.Redacted
+	case u.Host == "" || u.RequestURI() == "/": // no URL, the word listener, or only a host
+		return raw
+	}
+	return u.Scheme + "://" + u.Host + "/" + redact.Redacted
+}
+
+func quotedJSON(text string) string {
 	var quoted jsontext.Value
 	setup.CopyFields(text, &quoted)
 	return string(quoted)
