@@ -29,6 +29,8 @@ func (v *visit) whyNotReplayed(e *types.Event) string {
 		return "The next attempt is due."
 	case e.ReplayError != "" && hasFullPayload:
 		return strings.ToUpper(e.ReplayError[:1]) + e.ReplayError[1:] + "."
+	case e.Status == "held" && v.Suspended():
+		return "The event is held until the tenant is resumed."
 	case e.Status == "queued" || hasFullPayload:
 		return ""
 	case e.Erased:
@@ -99,6 +101,11 @@ func askToReplay(ctx context.Context, v *visit) (page, error) {
 		return nil, err
 	}
 
+	sources, err := v.visibleSources(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	q := question{Back: v.Path("events") + l.with()}
 	switch {
 	case replay.ToDestination != "":
@@ -108,8 +115,12 @@ func askToReplay(ctx context.Context, v *visit) (page, error) {
 	default:
 		q.Title, q.Text, q.Verb = askReplay(found, strings.ToLower(eventStates[status].Word), l.routeName())
 	}
-	if v.Suspended() && q.Verb != "" {
+	switch {
+	case q.Verb == "":
+	case v.Suspended():
 		q.Text += " The events are held until the tenant is resumed."
+	case replay.ToDestination == "" && l.holdsAll(v, sources):
+		q.Text += " The events are held until deliveries resume."
 	}
 	if replay.ToDestination == "" && replay.Cursor != "" && q.Verb != "" {
 		q.Title = "Replay the remaining events?"

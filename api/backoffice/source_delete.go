@@ -101,17 +101,7 @@ func (s *openSource) countUndelivered(ctx context.Context, v *visit) (undelivere
 	if err != nil {
 		return undeliveredEvents{}, err
 	}
-	n := undeliveredEvents{held: held.Matched, more: held.More, failed: s.Failed()}
-	destinations := s.Several
-	if destinations == nil {
-		destinations = []*openSource{s}
-	}
-	for _, d := range destinations {
-		if !d.Delivery.NextAttemptAt.IsZero() { // without a next attempt, the queue's events are among the held ones
-			n.queued += d.Delivery.Queued
-		}
-	}
-	return n, nil
+	return undeliveredEvents{queued: s.Queued() - s.Held(), held: held.Matched, more: held.More, failed: s.Failed()}, nil
 }
 
 // addEventsAtStake completes the question of deleteSource with the events that the deletion would lose. If the API would
@@ -138,8 +128,9 @@ func (s *openSource) addEventsAtStake(ctx context.Context, v *visit, q *question
 		q.Text = n.sentence() + " Each must be delivered or ignored first."
 		q.Verb = ""
 		q.Inputs = nil
-		if !s.Enabled || s.DisabledDestinations() != nil {
-			q.Text += " A disabled destination receives its events once you enable it."
+		q.Text += s.sayHowToDeliver(v)
+		if n.held > 0 && s.Events != "" {
+			q.Links = append(q.Links, choice{Name: "View held events", Path: s.Events + "&status=held"})
 		}
 		if n.failed > 0 {
 			s.offerReplay(v, q)
@@ -158,16 +149,27 @@ func (s *openSource) addEventsAtStake(ctx context.Context, v *visit, q *question
 	return nil
 }
 
+// sayHowToDeliver returns a sentence, with a leading space, on what keeps the source from delivering. It returns "" if nothing does.
+func (s *openSource) sayHowToDeliver(v *visit) string {
+	switch {
+	case v.Suspended():
+		return " Nothing is delivered until the tenant is resumed."
+	case !s.Enabled || s.DisabledDestinations() != nil:
+		return " A disabled destination receives its events once you enable it."
+	case s.Delivery.Held:
+		return " All deliveries are held until an admin releases them."
+	}
+	return ""
+}
+
 // offerReplay tells the visitor how to replay the failed events. The pages for that lead to the list of events, so a visitor who
 // may not read it gets a command.
 func (s *openSource) offerReplay(v *visit, q *question) {
-	switch {
-	case v.Tenant.Status == "suspended": // nothing would be delivered
-	case s.Events != "":
-		q.Links = append(q.Links, choice{Name: "Replay failed events", Path: s.Replay})
-	default:
+	if s.Events == "" {
 		q.Text += " To replay failed events, run “" + s.eventsCommand(v, "replay --all") + "”."
+		return
 	}
+	q.Links = append(q.Links, choice{Name: "Replay failed events", Path: s.Replay})
 }
 
 // offerIgnore is like offerReplay, for ignoring all undelivered events.

@@ -68,6 +68,19 @@ func TestDeletingASourceWithEventsBeyondThePlan(t *testing.T) {
 	for _, key := range []string{g.Key, g.Node.AddKey("key_w", fsm.ScopeWebhooksWrite, 0)} {
 		wantText(apitest.SignedIn(t, g.Server, key), deleteStripe, "1 event is not delivered yet: 1 held.", "!to confirm", "!once you enable it")
 	}
+	b := apitest.SignedIn(t, g.Server, g.Key)
+	held := linkOn(b, deleteStripe, "View held events")
+	wantText(b, held, "evt_2", "Replay all 1")
+	wantText(b, eventsPage+"?status=held&provider=Stripe", "evt_2", "Replay all 1")
+
+	g.Node.Apply(suspendDemo)
+	wantText(b, deleteStripe, "1 held.", "until the tenant is resumed")
+	wantText(b, held, "evt_2", "!Replay all")
+	for _, e := range g.Events() {
+		if e.Status == fsm.EventHeld {
+			wantText(b, eventsPage+"/"+e.ID.String(), "The event is held until the tenant is resumed.")
+		}
+	}
 }
 
 func TestDeletingASourceWithUnmatchedEvents(t *testing.T) {
@@ -97,5 +110,9 @@ func TestRemovingADestinationWithFailedEvents(t *testing.T) {
 	const remove = stripePage + "/destinations/billing/delete"
 
 	wantText(b, remove, "1 event has failed, and will not be delivered.", "Type billing to confirm", "!queued or held")
-	wantText(b, linkOn(b, remove, "Replay failed events"), "Replay 1 failed event")
+	replay := linkOn(b, remove, "Replay failed events")
+	wantText(b, replay, "Replay 1 failed event", "!held until")
+
+	b.Submit(stripePage+"/destinations/billing/off", "", 200)
+	wantText(b, replay, "Replay 1 failed event", "held until deliveries resume")
 }

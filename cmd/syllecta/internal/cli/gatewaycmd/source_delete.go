@@ -54,7 +54,7 @@ func confirmUnmatched(ctx context.Context, t *cli.Terminal, source *types.Source
 		return nil
 	}
 	// The cluster would reject the deletion, so a question is pointless. But the request must not be sent without one, because
-	// the last event may be delivered in the meantime.
+	// the last event may be delivered in the meantime. The counts lack the events that a plan holds, so those fail only afterward.
 	if source.Queued()+source.Failed() > 0 {
 		return cli.Fail(cli.ExitConflict,
 			errors.New("the source has queued, held or failed events; deliver or ignore them first; nothing was deleted"))

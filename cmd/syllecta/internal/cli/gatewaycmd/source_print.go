@@ -50,6 +50,9 @@ func stateCells(t *cli.Terminal, x *types.Source) (state, deliveries string) {
 		state = t.Paint(text.FgRed, state)
 	}
 	summary, colour := describeDeliveries(x)
+	if summary == deliveriesUnknown && x.Failed() > 0 { // otherwise it would look like a new source
+		summary += fmt.Sprintf(" (%d failed)", x.Failed())
+	}
 	deliveries = cli.Printable(summary)
 	if colour != text.Reset {
 		deliveries = t.Paint(colour, deliveries)
@@ -94,7 +97,7 @@ func reportSourceWith(f *cli.TenantFlags, x *types.Source, err error, asText fun
 	if err == nil {
 		warnOfClearedHeaders(f.Term, x.ClearedHeaders)
 		warnOfSecrets(f.Term, x.Secrets...)
-		warnOfResignSecret(f.Term, x.ResignWarning)
+		warnOfResignSecrets(f.Term, x)
 	}
 	return f.Print(x, err, func() error {
 		if x.IngressURL == "" && x.IngressPath != "" {

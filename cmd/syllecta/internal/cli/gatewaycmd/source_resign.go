@@ -42,6 +42,18 @@ func warnOfResignSecret(t *cli.Terminal, warning string) {
 	}
 }
 
+// warnOfResignSecrets is warnOfResignSecret for all destinations of a source.
+func warnOfResignSecrets(t *cli.Terminal, x *types.Source) {
+	if len(x.Destinations) == 0 {
+		warnOfResignSecret(t, x.ResignWarning)
+	}
+	for _, d := range x.Destinations {
+		if d.ResignWarning != "" {
+			warnOfResignSecret(t, d.Name+": "+d.ResignWarning)
+		}
+	}
+}
+
 // resignText says whether the attempts of a destination with a secret for re-signing are in fact re-signed.
 func resignText(x *types.Source) string {
 	// A server of 0.17.0 lacks ResignSkipped, but a source has the field Raw. A destination has neither Raw nor a provider.

@@ -34,7 +34,6 @@ func TestOKNeedsASuccess(t *testing.T) {
 	for _, c := range []struct{ name, delivery, want string }{
 		{"no attempt", `"queued":0`, "unknown"},
 		{"first attempt is due", `"queued":1,"nextAttemptAt":"2020-01-01T00:00:00.000Z"`, "unknown"},
-		{"dead letter of an earlier leader", `"failed":1`, "unknown"},
 		{"failure under an earlier leader", retryIsAhead, "retrying"},
 		{"three failures under an earlier leader", `"queued":1,"stuck":{"count":1}`, "retrying"},
 		{"success", deliveredOnce, "ok"},
@@ -107,4 +106,19 @@ func TestEventTypesAreShownAsTheyAreTyped(t *testing.T) {
 	t.Parallel()
 	out := printedFor(t, `"eventTypes":["invoice.*","Order Created"]`, "source destination show stripe default")
 	assert.Contains(t, "output", out, `event types|invoice.*,"Order Created"`)
+}
+
+func TestUnknownDeliveriesShowTheirDeadLetters(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{"source list", "source destination list stripe"} {
+		assert.Contains(t, line, printedFor(t, `"delivery":{"breaker":"closed","failed":3}`, line), "|unknown (3 failed)|")
+	}
+}
+
+func TestEachDestinationWarnsOfItsResignSecret(t *testing.T) {
+	t.Parallel()
+	source := `{"id":"src_1","destinations":[{"name":"default"},{"name":"billing","resignWarning":"attempts are not re-signed"}]}`
+	api := clitest.NewAdminAPI(t, map[string]string{"GET " + shopSources + "/src_1": source})
+	_, stderr, _ := program.Run(t, api.Env(), "source", "show", "src_1", "--tenant", "shop")
+	assert.Contains(t, "stderr", stderr, "warning: billing: attempts are not re-signed")
 }
