@@ -27,12 +27,17 @@ addEventListener('close', e => { if (e.target.matches('dialog[data-open]')) e.ta
 addEventListener('toggle', e => { if (e.target.matches('.menu:popover-open')) $('.find input', e.target)?.focus() }, true)
 addEventListener('signed-in', () => $('#signed-out')?.remove())
 
+// showDialog opens a dialog at its top, unless it shows an error. In a small window, the focus on Cancel would otherwise scroll
+// the title and its warning out of view.
+function showDialog(d) {
+  d.showModal()
+  if (!$('[role=alert]', d)) d.scrollTop = 0
+}
+
 function openDialogs() {
   for (const d of document.querySelectorAll('dialog[data-open]:not(:modal)')) {
     d.open = false // it may stand in the page, for browsers without a script
-    d.showModal()
-    // In a small window, the focus on Cancel would scroll the title and its warning out of view. An error keeps the focus.
-    if (!$('[role=alert]', d)) d.scrollTop = 0
+    showDialog(d)
   }
 }
 openDialogs()
@@ -88,5 +93,5 @@ addEventListener('keydown', e => {
   if (e.key === 'k') rows[Math.max(at - 1, 0)]?.focus()
   if (e.key === '.') pause()
   if (e.key === '/') { e.preventDefault(); ($('main [type=search]') ?? $('.rail > .find input'))?.focus() }
-  if (e.key === '?') $('#keys-help')?.showModal()
+  if (e.key === '?' && $('#keys-help')) showDialog($('#keys-help'))
 })
