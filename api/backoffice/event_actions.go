@@ -30,7 +30,7 @@ func (v *visit) whyNotReplayed(e *types.Event) string {
 	case e.ReplayError != "" && hasFullPayload:
 		return strings.ToUpper(e.ReplayError[:1]) + e.ReplayError[1:] + "."
 	case e.Status == "held" && v.Suspended():
-		return "The event is held until the tenant is resumed."
+		return "Resume the tenant, and then replay the event."
 	case e.Status == "queued" || hasFullPayload:
 		return ""
 	case e.Erased:

@@ -78,7 +78,7 @@ func TestDeletingASourceWithEventsBeyondThePlan(t *testing.T) {
 	wantText(b, held, "evt_2", "!Replay all")
 	for _, e := range g.Events() {
 		if e.Status == fsm.EventHeld {
-			wantText(b, eventsPage+"/"+e.ID.String(), "The event is held until the tenant is resumed.")
+			wantText(b, eventsPage+"/"+e.ID.String(), "Resume the tenant, and then replay the event.")
 		}
 	}
 }

@@ -15,7 +15,9 @@ import (
 func TestAnswerShowsTheURLOnlyToThoseWhoMaySeeIt(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ url, answer, forReaders string }{
-		{"https://shop.example/hooks/canary123", "Cannot POST /hooks/canary123", "Cannot POST /hooks/[redacted]"},
+		{"https://shop.example/hooks/canary", "Cannot POST /hooks/canary", "Cannot POST /[redacted]"},
+		{"https://shop.example/in?code=Xk3/9fQ2b==", "no /in?code=Xk3/9fQ2b==", "no /in?[redacted]"},
+		{"https://shop.example/payments/payments-canary", "no payments-canary", "no [redacted]"},
 		{"https://shop.example/hooks/canary123", "Cannot POST /hook/canary123", "Cannot POST /hook/[redacted]"}, // an earlier URL
 		{"https://shop.example/canary123/", "Location: https://shop.example/canary123", "Location: https://shop.example/[redacted]"},
 		{"https://shop.example/hooks/can%20ary", `no \/hooks\/can%20ary`, `no \/hooks\/[redacted]`},
